@@ -6,9 +6,12 @@ use serde::Serialize;
 
 use crate::page::script::ScriptTimes;
 use crate::page::terminals::{CliRun, PageTerminals};
+use crate::page::writes::PageWrite;
+use sim_analysis::trace::{Trace, WriteHistory, data_loss};
 use sim_core::text::split_args;
 use sim_core::{SharedSort, Slot, Time};
 use sim_engine::NodeNo;
+use sim_node::clients::command::may_write;
 use sim_runner::{CliStart, Record, RecordEvent, StepProgress};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step};
@@ -39,8 +42,11 @@ pub(super) struct PageCommand {
     follows: bool,
     command: String,
     reply: Option<PageReply>,
-    /// The effect of a plain SET.
-    write: Option<PageWrite>,
+    may_write: bool,
+    /// The writes that the reply acknowledges. Only EXEC can have several.
+    writes: Vec<PageWrite>,
+    #[serde(skip)]
+    args: Vec<Vec<u8>>,
 }
 
 #[derive(Serialize)]
@@ -48,13 +54,6 @@ struct PageReply {
     at: u64,
     first_line: String,
     lines: usize,
-}
-
-#[derive(Serialize)]
-struct PageWrite {
-    key: String,
-    value: String,
-    slot: u16,
 }
 
 #[derive(Debug, Default)]
@@ -129,13 +128,33 @@ impl ClientActivity {
     }
 
     /// Returns the requests in time order. Omits those whose node or reply cannot be determined.
-    pub(super) fn requests(&self, plan: &Plan) -> Vec<PageCommand> {
+    pub(super) fn requests(&self, trace: &Trace<'_>) -> Vec<PageCommand> {
         let runs = self.terminals.commands.iter();
         let mut commands: Vec<_> =
-            runs.filter_map(|run| requests_of(plan, run)).flatten().collect();
+            runs.filter_map(|run| requests_of(trace.plan, run)).flatten().collect();
         commands.shared_sort_by_key(|command| command.at);
+        for write in data_loss::write_histories(trace) {
+            if let Some(command) = request_of(&mut commands, &write) {
+                command.writes.push(PageWrite::of(write));
+            }
+        }
         commands
     }
+}
+
+/// Returns the request whose reply has acknowledged a write. Equal commands differ in their times.
+fn request_of<'c>(
+    commands: &'c mut [PageCommand],
+    write: &WriteHistory,
+) -> Option<&'c mut PageCommand> {
+    let acknowledged_at = write.acknowledged_at.0;
+    let sent = commands.partition_point(|command| command.at <= acknowledged_at);
+    let candidates = commands[..sent].iter_mut().filter_map(|command| {
+        let delay = command.reply.as_ref()?.at.checked_sub(acknowledged_at)?;
+        write.is_acknowledged_by(&command.args).then_some((delay, command))
+    });
+    let nearest = candidates.min_by_key(|(delay, command)| (*delay, command.writes.len()));
+    nearest.map(|(_, command)| command)
 }
 
 /// Reads the requests of one redis-cli invocation from its transcript. Returns `None` if the
@@ -170,6 +189,7 @@ fn requests_of(plan: &Plan, run: &CliRun) -> Option<Vec<PageCommand>> {
 impl PageCommand {
     fn new(cli: &RedisCli, at: u64, node: NodeNo, words: &[String]) -> PageCommand {
         let beside = cli.same_side_node().map(|node| node.0);
+        let args = Vec::from_iter(words.iter().map(|word| word.as_bytes().to_vec()));
         PageCommand {
             at,
             node: node.0,
@@ -177,7 +197,9 @@ impl PageCommand {
             follows: options(cli).iter().any(|option| option == "-c"),
             command: truncated(&words.join(" ")),
             reply: None,
-            write: parse_write(words),
+            may_write: !args.is_empty() && may_write(&args),
+            writes: Vec::new(),
+            args,
         }
     }
 
@@ -199,15 +221,6 @@ fn parse_prompt(plan: &Plan, line: &str) -> Option<(NodeNo, Vec<String>)> {
 
 fn options(cli: &RedisCli) -> &[String] {
     &cli.words[..cli.words.len() - cli.command().len()]
-}
-
-fn parse_write(words: &[String]) -> Option<PageWrite> {
-    let [name, key, value] = words else { return None };
-    if !name.eq_ignore_ascii_case("set") {
-        return None;
-    }
-    let slot = Slot::of_key(key.as_bytes()).number();
-    Some(PageWrite { key: key.clone(), value: value.clone(), slot })
 }
 
 fn truncated(text: &str) -> String {

@@ -164,7 +164,7 @@ impl<'a> PageData<'a> {
             narration,
             workloads: trace.workloads.iter().map(PageWorkload::of).collect(),
             writers: clients.writers(plan),
-            requests: clients.requests(plan),
+            requests: clients.requests(trace),
         }
     }
 

@@ -27,6 +27,7 @@ mod stalls;
 mod terminals;
 mod unanswered_pings;
 mod write_outages;
+mod writes;
 
 use std::io::{self, Write};
 

@@ -50,6 +50,8 @@ enum PageRequest {
     Run { name: String, text: String },
     /// Returns the bus messages around a time, or only those of one node.
     Messages { text: String, at: JsInteger, node: Option<u32> },
+    /// Returns the messages that led to the `effect` of a caption, whose step ends at `at`.
+    Causes { text: String, at: JsInteger, effect: usize },
     /// Returns the scenario of the sandbox.
     Sandbox,
     /// Runs a scenario of the guided tour, optionally with another node timeout in milliseconds.
@@ -139,6 +141,9 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         PageRequest::Run { name, text } => run::reply(&name, &text)?,
         PageRequest::Messages { text, at, node } => {
             to_json(&messages::window(&text, Time(at.0), node.map(NodeNo))?)
+        }
+        PageRequest::Causes { text, at, effect } => {
+            to_json(&messages::causes::chain(&text, Time(at.0), effect)?)
         }
         PageRequest::Sandbox => to_json(&json!({ "text": SANDBOX })),
         PageRequest::Tour { scenario, timeout } => to_json(&tour::run(scenario, timeout)?),

@@ -9,7 +9,7 @@ import { countText } from "#web/picture/words.js";
 
 /**
  * @typedef {{ text: string, tone: Tone }} Verdict
- * @typedef {{ node: string, title: string, meter: Meter }} MeterCard
+ * @typedef {{ node: string, title: string, meter: Meter, note?: string }} MeterCard
  * @typedef {{ node: string, kind: keyof typeof MARKS, meaning?: string }} Mark `meaning` replaces that of the kind.
  *
  * @typedef {object} ClientCard
@@ -61,8 +61,10 @@ function exchangeOf(client) {
  * @returns {Size}
  */
 export function cardSize(card) {
-  if ("meter" in card)
-    return { width: Math.max(meterWidth(card.meter), textWidth(card.title, "bold") + 22), height: 84 };
+  if ("meter" in card) {
+    const widest = Math.max(textWidth(card.title, "bold"), textWidth(card.note ?? ""));
+    return { width: Math.max(meterWidth(card.meter), widest + 22), height: card.note ? 103 : 84 };
+  }
 
   const { command, reply } = exchangeOf(card);
   const width = Math.max(
@@ -81,7 +83,8 @@ export function drawCard(card, rect) {
   const frame = box({ ...rect, ...ORIGIN }, 10);
   if ("meter" in card) {
     const title = text("start name", { x: 11, y: 13 }, card.title);
-    return group("opinion", rect, frame, title, drawMeter(card.meter, { x: 0, y: 41 }));
+    const notes = card.note ? [text("start note", { x: 11, y: 89 }, card.note)] : [];
+    return group("opinion", rect, frame, title, drawMeter(card.meter, { x: 0, y: 41 }), ...notes);
   }
 
   const { command, reply } = exchangeOf(card);
@@ -107,7 +110,7 @@ export function drawCard(card, rect) {
 
 /** @param {ClientCard | MeterCard} card */
 export function describeCard(card) {
-  if ("meter" in card) return `${card.title}: ${countText(card.meter)}.`;
+  if ("meter" in card) return `${card.title}: ${[countText(card.meter), card.note].filter(Boolean).join(", ")}.`;
   const parts = [card.name, card.note, card.command, card.reply, ...card.verdicts.map((verdict) => verdict.text)];
   return `${parts.filter(Boolean).join(", ")}.`;
 }

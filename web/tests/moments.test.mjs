@@ -101,15 +101,15 @@ test("every shape of a network fault is drawn as it is", async (t) => {
   }
 });
 
-test("a write in a minority is unsafe, and is only called gone once no node has it", async (t) => {
+test("a write in a minority is unsafe, and is only called lost once its master has given way", async (t) => {
   const page = await open(t, write("teaching/lessons/10-cut-off-with-its-clients.toml", "stranded"));
   const runs = await page.evaluate(readRuns);
   const [{ zero, ended, events }] = runs;
   const screens = await screensAt(page, [zero + 1e6, events.find(({ is }) => is === "heal").at - 1, ended]);
   const verdicts = screens.map((screen) => screen.runs[0].clients.flatMap((client) => client.verdicts).join("; "));
-  assert.equal(verdicts[0], "! not safe: 7000 has no majority; ! b = red not safe: only on 7000");
-  assert.match(verdicts[1], /^! new master lacks \d+ writes; ! b = red not safe: only on 7000$/);
-  assert.equal(verdicts[2], `✕ ${/\d+/.exec(verdicts[1])} writes lost; ✕ b = red is gone from all nodes`);
+  assert.equal(verdicts[0], "! not safe: 7000 has no majority; ! SET b red not safe: only on 7000");
+  assert.match(verdicts[1], /^! new master lacks \d+ writes; ! not safe: 7003 lacks 7000's SET b red$/);
+  assert.equal(verdicts[2], `✕ ${/\d+/.exec(verdicts[1])} writes lost; ✕ lost: SET b red on 7000`);
   assert.deepEqual(
     screens[1].runs[0].sides.map(({ label }) => label),
     ["minority: 1 replaced master", "majority: 3 of 3 masters"],
@@ -144,7 +144,7 @@ test("a write that is lost before any sample has it is reported", async (t) => {
   const steps = ["redis-cli -p 7000 set b old", "wait 2s", "after 1s redis-cli -p 7000 set b new"];
   const page = await open(t, writeSteps("asleep", [...steps, "redis-cli -p 7000 debug sleep 6", "wait 3s"]));
   await checkMoments(page, "asleep");
-  assert.equal(await page.locator(".client .write").textContent(), "✕ b = new is gone from all nodes");
+  assert.equal(await page.locator(".client .write").textContent(), "✕ lost: SET b new on 7000");
 });
 
 test("after an event, the headline describes the state and the event is marked as past", async (t) => {

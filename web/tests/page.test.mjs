@@ -16,7 +16,8 @@ test("the arrow keys step from the kill to the promotion", async (t) => {
   assert.match(await headline(page), /All nodes are healthy/);
   const headlines = [
     /^7000 is killed/,
-    /^5 nodes flag 7000 as PFAIL/,
+    /^7004 flags 7000 as PFAIL/,
+    /^7\d+, 7\d+, 7\d+ and 7\d+ flag 7000 as PFAIL/,
     /gets a failure report for 7000 from/,
     /marks 7000 as FAIL/,
     /mark 7000 as FAIL/,
@@ -282,7 +283,7 @@ test("two runs share a time axis, and d jumps to the first difference", async (t
   const address = write("scenarios/master_dies.toml", "two", "--beside", "config.cluster-node-timeout=5000");
   const page = await open(t, address);
   const caption = await page.locator("#difference").textContent();
-  assert.match(caption, /^First difference at 2\.\d+ s: only in master_dies\.toml, 5 nodes flag 7000 as PFAIL/);
+  assert.match(caption, /^First difference at 2\.\d+ s: only in master_dies\.toml, 7004 flags 7000 as PFAIL/);
   await page.keyboard.press("d");
   const [one, other] = await page.locator(".what").allTextContents();
   assert.ok(caption.endsWith(one), `${caption} / ${one}`);

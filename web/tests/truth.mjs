@@ -89,7 +89,8 @@ function textErrors({ what, why, earlier, divisions, arrows }, world) {
   if (arrows.length && !isEvent) errors.push(`the arrow "${arrows}" belongs to another moment`);
   if (earlier) {
     const [, seconds, headline] = /^Earlier, at ([\d.]+) s: (.*)$/s.exec(earlier);
-    const times = world.times.filter((at) => at <= world.at && Math.abs(at - world.run.zero - seconds * 1e6) <= 501);
+    const isThen = (at) => Math.trunc((at - world.run.zero) / 1000) === Math.round(seconds * 1000);
+    const times = world.times.filter((at) => at <= world.at && isThen(at));
     if (!times.some((at) => verify(headline, eventClaims(world, at)))) errors.push(`"${earlier}" did not happen then`);
   }
   return errors;

@@ -1,23 +1,22 @@
 // Describes the clients and the safety of their writes. Nothing here uses events after the displayed moment.
 
+import { clip } from "#web/picture/cards.js";
 import { lacksMajority, rivalsOf } from "#web/viewer/sides.js";
 import { overlap } from "#web/viewer/slots.js";
 import { firstWhere, plural } from "#web/viewer/util.js";
 
 /** @import { ClientCard, Verdict } from "../picture/cards.js" */
-/** @import { Request, Write, Writer } from "./format.d.ts" */
+/** @import { Request, Write, WriteState, Writer } from "./format.d.ts" */
 /** @import { NetworkSide } from "./sides.js" */
 /** @import { State } from "./state.js" */
 /** @typedef {{ state: State, sides: NetworkSide[], label: (node: number) => string, isBrief: boolean }} Context */
 
 /** A reply keeps its arrow for this many microseconds. */
 const ARROW_TIME = 1_500_000;
-/** Keys are sampled, so a new value may be missing for this many microseconds. */
-const SAMPLING_DELAY = 200_000;
 /** The number of recent requests whose writes are followed. */
 const REQUESTS_MAX = 50;
-/** The samples of longer values are truncated. */
-const VALUE_MAX = 24;
+/** A verdict names a write with at most this many characters. */
+const NAME_MAX = 20;
 
 /** @param {number} count */
 const writesText = (count) => `${count.toLocaleString("en")} ${plural(count, "write", "writes")}`;
@@ -108,75 +107,74 @@ function workloadCard(context, { name, beside, slot, switches }) {
 }
 
 /**
- * Judges an acknowledged write by the nodes that have its value. A higher `severity` is worse.
+ * Puts the engine's state of a write into words. A higher `severity` is worse.
  * @param {Context} context
  * @param {Write} write
- * @param {number} acknowledged
+ * @param {WriteState} current
  * @returns {(Verdict & { severity: number }) | null}
  */
-function judgeWrite({ state, sides, label }, { key, value, slot }, acknowledged) {
-  const subject = `${key} = ${value}`.length > 16 ? "a write" : `${key} = ${value}`;
-  const all = state.run.members.filter((node) => state.nodes[node].keys.get(key) === value);
-  if (!all.length) {
-    if (state.time < acknowledged + SAMPLING_DELAY) return null;
-    return { severity: 3, tone: "fail", text: `✕ ${subject} is gone from all nodes` };
+function safetyVerdict({ sides, label }, write, current) {
+  const name = clip(write.text, NAME_MAX);
+  /**
+   * @param {number} severity
+   * @param {string} risk
+   */
+  const unsafe = (severity, risk) => ({
+    severity,
+    tone: /** @type {const} */ ("pfail"),
+    text: `! ${name} not safe: ${risk}`,
+  });
+  if (current.is === "missing") {
+    // The new master may have acknowledged an equal command, so name the node that executed this one.
+    const text = `! not safe: ${label(current.master)} lacks ${label(write.node)}'s ${name}`;
+    return { severity: 2, tone: "pfail", text };
   }
+  if (current.is !== "held") return null;
 
-  const holders = all.filter((node) => state.nodes[node].up || state.nodes[node].how === "paused");
-  const [owner] = claimants(state, slot);
-  const isStranded = owner !== undefined && !holders.includes(owner);
-  if (isStranded && !holders.length) return { severity: 3, tone: "fail", text: `✕ ${subject} is on no running node` };
-
-  let risk = "";
-  if (!holders.length) risk = "on no running node";
-  else if (holders.length === 1) risk = `only on ${label(holders[0])}`;
-  else if (isStranded) risk = `not on ${label(owner)}`;
-  else if (holders.every((node) => lacksMajority(sides, node))) risk = "on no majority side";
-  if (risk) return { severity: isStranded ? 2 : 1, tone: "pfail", text: `! ${subject} not safe: ${risk}` };
-  return { severity: 0, tone: "ok", text: `✓ ${subject} copied: on ${holders.length} nodes` };
+  const { nodes } = current;
+  if (!nodes.length) return unsafe(2, "on no running node");
+  if (nodes.length === 1) return unsafe(1, `only on ${label(nodes[0])}`);
+  if (nodes.every((node) => lacksMajority(sides, node))) return unsafe(1, "on no majority side");
+  return { severity: 0, tone: "ok", text: `✓ ${name} copied: on ${nodes.length} nodes` };
 }
 
 /**
- * Returns the verdict on the write that is most at risk, or else on the latest one.
+ * Returns a verdict on the lost writes, and one on the write that is most at risk, or else on the latest.
  * @param {Context} context
  * @param {Request[]} requests
  */
-function worstWrite(context, requests) {
-  const { state } = context;
+function writeVerdicts(context, requests) {
+  const { state, label } = context;
+  const lost = [];
+  let lastLoss = -1;
   let worst = null;
-  for (const request of requests) {
-    const { write, reply } = request;
-    if (!write) continue;
-
+  let acknowledged = 0;
+  for (const { may_write: mayWrite, writes, reply } of requests) {
     // Good news about an earlier write would seem to apply to this one.
-    if (worst?.tone === "ok") worst = null;
-    if (reply?.first_line !== "OK" || reply.at > state.time || !isFollowed(state, request, write)) continue;
+    if ((mayWrite || writes.length) && worst?.tone === "ok") worst = null;
+    if (!reply || reply.at > state.time) continue;
 
-    const verdict = judgeWrite(context, write, reply.at);
-    if (verdict && (!worst || verdict.severity >= worst.severity)) worst = verdict;
+    for (const write of writes) {
+      const current = write.states.findLast(({ at }) => at <= state.time);
+      if (current?.is === "lost") {
+        lost.push(write);
+        lastLoss = Math.max(lastLoss, current.at);
+      }
+      const verdict = current && safetyVerdict(context, write, current);
+      if (verdict && (!worst || verdict.severity >= worst.severity)) [worst, acknowledged] = [verdict, reply.at];
+    }
   }
-  return worst;
-}
 
-/**
- * Returns true if the run tracks the value of a write on all nodes, and no client has replaced or deleted it.
- * @param {State} state
- * @param {Request} request
- * @param {Write} write
- */
-function isFollowed({ run, time, currentValues }, request, { key, value }) {
-  const values = currentValues.get(key);
-  if (!values || value.length > VALUE_MAX) return false;
-  if (!run.members.includes(request.node) || run.members.length < run.cluster.length) return false;
-
-  const { requests } = run.data;
-  const later = requests.slice(requests.indexOf(request) + 1).filter(({ at }) => at <= time);
-  const commands = later.map(({ command }) => command.split(" ")).filter((words) => words.includes(key, 1));
-  const verbs = commands.map(([verb]) => verb.toLowerCase());
-  if (verbs.some((verb) => ["del", "unlink", "getdel"].includes(verb))) return false;
-
-  // A master can lose a write so quickly that no sample has it.
-  return values.has(value) || verbs.every((verb) => verb === "get");
+  /** @type {Verdict[]} */
+  const verdicts = [];
+  const named = lost.at(-1);
+  if (named) {
+    const others = lost.length > 1 ? `, and ${lost.length - 1} more` : "";
+    verdicts.push({ tone: "fail", text: `✕ lost: ${clip(named.text, NAME_MAX)} on ${label(named.node)}${others}` });
+  }
+  // Good news about a write from before a loss would seem to contradict it.
+  if (worst && (worst.tone !== "ok" || acknowledged > lastLoss)) verdicts.push(worst);
+  return verdicts;
 }
 
 /**
@@ -186,13 +184,11 @@ function isFollowed({ run, time, currentValues }, request, { key, value }) {
  */
 function terminalCards(context) {
   const { state, label } = context;
-  const { requests, zero } = state.run.data;
+  const { requests } = state.run.data;
   let count = firstWhere(requests, ({ at }) => at > state.time);
   // A script sends its next command at the instant of a reply, which would never be seen.
   if (requests[count - 1]?.at === state.time && requests[count - 2]?.reply?.at === state.time) count -= 1;
   const recent = requests.slice(Math.max(0, count - REQUESTS_MAX), count);
-  // The state before the first event already includes the effects of all earlier requests.
-  const areKeysKnown = count === requests.length || requests[count].at >= zero;
 
   const latest = recent.filter((request) => request === recent.findLast(({ beside }) => beside === request.beside));
   return latest.slice(-2).map(({ node, beside, follows, command, reply }) => {
@@ -201,12 +197,7 @@ function terminalCards(context) {
     let text = answer?.first_line.replace(/^\(error\) (\S+).*/, "$1").replace(/^Could not connect.*/, "no connection");
     if (answer && answer.lines > 1 && !isError) text = `${answer.lines} lines`;
 
-    const verdict =
-      areKeysKnown &&
-      worstWrite(
-        context,
-        recent.filter((request) => request.beside === beside),
-      );
+    const own = recent.filter((request) => request.beside === beside);
     const isFresh = !answer || state.time <= answer.at + ARROW_TIME;
     const isReached = state.network.connects(beside ?? state.network.clients, node);
     return {
@@ -216,7 +207,7 @@ function terminalCards(context) {
       reply: text ?? "…",
       isError,
       to: isFresh && isReached ? label(node) : undefined,
-      verdicts: verdict ? [verdict] : [],
+      verdicts: writeVerdicts(context, own),
     };
   });
 }

@@ -5,8 +5,11 @@ import { plural } from "#web/viewer/util.js";
 
 /** @import { MeterCard } from "../picture/cards.js" */
 /** @import { Context } from "./clients.js" */
+/** @import { NodePairs } from "./format.d.ts" */
 /** @import { Step } from "./headline.js" */
 /** @typedef {{ text: string, tone: "pfail" | "fail", isOpinion: boolean }} FlagTag */
+
+const UNCHECKED = "checked when the next report arrives";
 
 const STYLES = /** @type {const} */ ([
   { health: "fail", tone: "fail", sign: "✕", word: "FAIL" },
@@ -55,9 +58,10 @@ export function flagTags({ state, sides, label, isBrief }) {
  * quorum. Real servers record neither the reports nor the arrival of votes.
  * @param {Context} context
  * @param {Step | undefined} step
+ * @param {NodePairs} unchecked The quorums that their nodes have not checked yet.
  * @returns {MeterCard | null}
  */
-export function currentMeter({ state, sides, label }, step) {
+export function currentMeter({ state, sides, label }, step, unchecked) {
   if (state.run.data.real) return null;
 
   /**
@@ -69,6 +73,7 @@ export function currentMeter({ state, sides, label }, step) {
   const card = (node, members, about) => ({
     node: label(node),
     title: about === undefined ? `Election of ${label(node)}` : `${label(node)} counts who suspects ${label(about)}`,
+    note: unchecked.some((pair) => pair[0] === node && pair[1] === about) ? UNCHECKED : undefined,
     meter: {
       label: about === undefined ? "Votes" : "Reports",
       members: members.map(label),

@@ -3,6 +3,7 @@
 
 export type SlotRange = [first: number, last: number];
 export type Pair = { node: number; about: number };
+export type NodePairs = [node: number, about: number][];
 export type Paths = { ways: [from: number, to: number][]; from_clients: number[]; to_clients: number[] };
 export type Quorum = { masters: number; needed: number; counts_itself: boolean };
 
@@ -79,7 +80,12 @@ export interface Writer {
   switches: [at: number, isRunning: boolean][];
 }
 
-export type Write = { key: string; value: string; slot: number };
+export type WriteState = { at: number } & (
+  | { is: "held"; nodes: number[] }
+  | { is: "missing"; master: number }
+  | { is: "lost" | "unknown" }
+);
+export type Write = { text: string; node: number; states: WriteState[] };
 
 export interface Request {
   at: number;
@@ -88,7 +94,8 @@ export interface Request {
   follows: boolean;
   command: string;
   reply: { at: number; first_line: string; lines: number } | null;
-  write: Write | null;
+  may_write: boolean;
+  writes: Write[];
 }
 
 export interface Segment {
@@ -104,6 +111,7 @@ export interface StepData {
   end: number;
   what: string;
   why: string;
+  effect?: number;
   series?: [at: number, what: string][];
 }
 
@@ -141,9 +149,9 @@ export interface RunData {
   narration: {
     is_large: boolean;
     steps: StepData[];
-    milestones: { step: number; text: string }[];
+    milestones: { at: number; step: number; text: string }[];
     handovers: { from: number; to: number }[];
-    situations: { what: string; why: string; since?: number; is_unnoticed?: boolean }[];
+    situations: { what: string; why: string; since?: number; is_unnoticed?: boolean; unchecked?: NodePairs }[];
     changes: [at: number, count: number, situation: number][];
   };
   workloads: Workload[];
@@ -167,6 +175,14 @@ export interface MessageWindow {
   until: number;
   latency: number;
   messages: BusMessage[];
+}
+
+/** A link of the playground's reply to a `causes` request. It has either a message or a text. */
+export interface CauseLink {
+  at: number;
+  message?: BusMessage;
+  text?: string;
+  causes: number[];
 }
 
 /** A `MessageRecord` of `src/playground/messages/mod.rs`. */

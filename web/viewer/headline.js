@@ -20,7 +20,7 @@ export class Narrator {
       const nodes = events.flatMap(({ node }) => node ?? []);
       return { ...step, is: events[0].is, begin: step.events[0], events, nodes };
     });
-    this.milestones = milestones.map(({ step, text }) => ({ step, text, at: this.steps[step].events[0].at }));
+    this.milestones = milestones;
   }
 
   /**

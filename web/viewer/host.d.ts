@@ -1,6 +1,6 @@
 // The interface through which the playground controls the viewer.
 
-import type { MessageWindow } from "./format.d.ts";
+import type { CauseLink, MessageWindow } from "./format.d.ts";
 
 export interface Host {
   /** The initial time, and the latest time that can be displayed. */
@@ -20,6 +20,8 @@ export interface Host {
   chosen(name: string): boolean;
   /** Returns the bus messages around a time. If they are not known yet, the host calls `redraw` once they are. */
   messages(at: number, chosen: number | null): MessageWindow | null;
+  /** Returns the causes of a step's `effect`, which happens by `at`. The reply to a failed request has no links. */
+  causes(effect: number, at: number): Promise<{ links?: CauseLink[] }>;
   actions(node: { name: string; up: boolean; how: string; cut: string[]; others: string[] }): Action[];
   /** Called after a drag between two nodes. */
   toggleLink(one: string, other: string, isCut: boolean): void;

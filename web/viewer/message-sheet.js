@@ -4,7 +4,7 @@ import { element, part, setText } from "#web/viewer/dom.js";
 import { clockTime, nameOf } from "#web/viewer/message-words.js";
 import { duration } from "#web/viewer/util.js";
 
-/** @import { BusMessage } from "./format.d.ts" */
+/** @import { BusMessage, CauseLink } from "./format.d.ts" */
 /** @import { State } from "./state.js" */
 
 const HEARTBEATS = ["PING", "PONG", "MEET"];
@@ -56,11 +56,18 @@ export class MessageSheet {
   /**
    * @param {State} state
    * @param {BusMessage | null} message
+   * @param {CauseLink} [cause] The sheet also shows a cause that is no message.
    */
-  draw(state, message) {
+  draw(state, message, cause) {
     const { root } = this;
-    root.hidden = !message;
-    if (!message) return;
+    root.hidden = !message && !cause;
+    part(root, ".contents").hidden = !message;
+    part(root, ".gossip").hidden = !message || !HEARTBEATS.includes(message.kind);
+    if (!message) {
+      setText(part(root, "h2 b"), cause?.text ?? "");
+      setText(part(root, "h2 span"), cause ? `at ${clockTime(state, cause.at)}` : "");
+      return;
+    }
 
     const sender = state.run.name(message.from);
     const receiver = state.run.name(message.to);
@@ -71,7 +78,6 @@ export class MessageSheet {
     part(root, ".effects").replaceChildren(...items(effects(receiver, message)));
     part(root, ".claims").replaceChildren(...items(message.claims));
 
-    part(root, ".gossip").hidden = !HEARTBEATS.includes(message.kind);
     setText(part(root, ".gossip h3"), `Gossip: how ${sender} sees other nodes`);
     const entries = message.gossip.length ? message.gossip.map(gossipItem) : items(["There are no entries."]);
     part(root, ".gossip ul").replaceChildren(...entries);

@@ -1,5 +1,7 @@
 // The names and marks of bus messages, which the picture, the node's sheet and the message's sheet share.
 
+import { elapsedText } from "#web/viewer/util.js";
+
 /** @import { Tone } from "../picture/types.d.ts" */
 /** @import { BusMessage } from "./format.d.ts" */
 /** @import { State } from "./state.js" */
@@ -45,5 +47,5 @@ export function summaryOf(message, route) {
 export function clockTime({ run, time }, at) {
   const { zero, events } = run.data;
   const origin = events.length && time >= zero ? zero : 0;
-  return `${((at - origin) / 1e6).toFixed(3)} s`;
+  return elapsedText(at - origin);
 }

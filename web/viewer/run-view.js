@@ -1,5 +1,6 @@
 // The view of one run. When two runs are compared, they share the axis and the controls.
 
+import { CauseTrail } from "#web/viewer/causes.js";
 import { element, find, isDetailed, part, setText } from "#web/viewer/dom.js";
 import { Inspector } from "#web/viewer/inspector.js";
 import { logLines } from "#web/viewer/log.js";
@@ -10,7 +11,7 @@ import { Stage } from "#web/viewer/stage.js";
 import { State } from "#web/viewer/state.js";
 import { elapsedText } from "#web/viewer/util.js";
 
-/** @import { BusMessage } from "./format.d.ts" */
+/** @import { BusMessage, CauseLink } from "./format.d.ts" */
 /** @import { Narrator, Step } from "./headline.js" */
 /** @import { Viewer } from "./viewer.js" */
 
@@ -40,14 +41,17 @@ export class RunView {
     const { host, signal } = viewer;
     /** @param {number} node */
     const select = (node) => {
-      this.choose(node === this.chosen && !this.opened ? null : node);
+      this.choose(node === this.chosen && !this.hasMessageSheet() ? null : node);
       if (this.chosen !== null) this.inspector.root.focus({ preventScroll: true });
     };
     /** @param {BusMessage} message */
     const open = (message) => this.openMessage(message);
     this.stage = new Stage(box, run, select, open);
     this.messageSheet = new MessageSheet(box, () => this.closeMessage());
-    this.messageList = new MessageList(part(box, ".recent"), { open, pause: () => viewer.isPlaying() && host?.toggle() });
+    const pause = () => viewer.isPlaying() && host?.toggle();
+    this.messageList = new MessageList(part(box, ".recent"), { open, pause });
+    /** @type {CauseTrail} */
+    this.causes = new CauseTrail(box, host, { pause, signal, show: (link, isFirst) => this.showCause(link, isFirst) });
     if (host) {
       this.stage.onDrag(
         (from, to) => host.toggleLink(run.name(from), run.name(to), !this.state.network.connects(from, to)),
@@ -91,40 +95,65 @@ export class RunView {
 
   /** @param {number | null} node */
   choose(node) {
-    if (node === this.chosen && !this.opened) return;
+    if (node === this.chosen && !this.hasMessageSheet()) return;
     if (this.chosen !== null && this.inspector.root.contains(document.activeElement)) {
       this.stage.buttons.get(this.chosen)?.focus({ preventScroll: true });
     }
     const isAnswer = node !== null && this.viewer.host?.chosen(this.run.name(node));
     this.chosen = isAnswer ? null : node;
     this.opened = null;
+    this.causes.close();
     this.viewer.redraw();
   }
 
   /** @param {BusMessage} message */
   openMessage(message) {
     this.opened = message;
+    this.causes.close();
     this.opener = document.activeElement;
     this.viewer.redraw();
     this.messageSheet.root.focus({ preventScroll: true });
   }
 
+  /**
+   * Opens a link of a chain of causes. Stepping along the chain also moves the clock.
+   * @param {CauseLink} link
+   * @param {boolean} isFirst
+   */
+  showCause(link, isFirst) {
+    const { viewer, messageSheet, causes } = this;
+    this.opened = link.message ?? null;
+    this.opener = causes.button;
+    if (isFirst) viewer.redraw();
+    else viewer.go(viewer.stops.momentAt(Math.max(link.at, this.run.data.zero)));
+    messageSheet.root.scrollTop = 0;
+    messageSheet.root.focus({ preventScroll: true });
+  }
+
+  hasMessageSheet() {
+    return Boolean(this.opened ?? this.causes.current);
+  }
+
   closeMessage() {
     this.opened = null;
+    this.causes.close();
     this.viewer.redraw();
     if (this.opener instanceof HTMLElement) this.opener.focus({ preventScroll: true });
   }
 
   drawSheets() {
     const { state, chosen, opened } = this;
-    this.inspector.draw(state, opened ? null : chosen);
-    this.messageSheet.draw(state, opened);
-    if (chosen !== null && !opened) this.messageList.draw(state, chosen, this.stage.traffic.window?.messages ?? []);
+    const isCovered = this.hasMessageSheet();
+    this.inspector.draw(state, isCovered ? null : chosen);
+    this.messageSheet.draw(state, opened, this.causes.current);
+    this.causes.draw(state);
+    if (chosen !== null && !isCovered) this.messageList.draw(state, chosen, this.stage.traffic.window?.messages ?? []);
   }
 
   drawHeadline() {
     const texts = this.narrator.describe(this.state);
     for (const [name, text] of Object.entries(texts)) setText(part(this.box, `.${name}`), text);
+    this.causes.offer(this.narrator.steps[this.narrator.lastStep(this.state)]);
     // During playback, announce only the headline so that screen readers can keep up.
     part(this.box, ".why").setAttribute("aria-live", this.viewer.isPlaying() ? "off" : "polite");
     return texts;
@@ -177,7 +206,8 @@ export class RunView {
     this.stage.traffic.window = this.viewer.host?.messages(at, chosen) ?? null;
     this.drawSheets();
     const step = this.narrator.currentStep(state);
-    this.stage.draw(state, { step: step?.at === at && !step.series ? step : undefined, chosen });
+    const { unchecked = [] } = this.narrator.situation(state);
+    this.stage.draw(state, { step: step?.at === at && !step.series ? step : undefined, chosen, unchecked });
     this.stage.animate(state, { isPlaying: this.viewer.isPlaying(), opened: this.opened });
     return texts;
   }
@@ -193,6 +223,7 @@ export class RunView {
     const isWithin = (at) => from < at && at <= to;
     return (
       requests.some(({ at, reply }) => isWithin(at) || isWithin(reply?.at ?? at)) ||
+      requests.some(({ writes }) => writes.some(({ states }) => states.some(({ at }) => isWithin(at)))) ||
       writers.some(({ switches }) => switches.some(([at]) => isWithin(at))) ||
       workloads.some(({ outages }) => outages.some(([start, end]) => isWithin(start) || isWithin(end)))
     );

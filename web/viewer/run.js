@@ -107,6 +107,7 @@ export function aligned(data, zero) {
   for (const request of copy.requests) {
     request.at += shift;
     if (request.reply) request.reply.at += shift;
+    for (const state of request.writes.flatMap(({ states }) => states)) state.at += shift;
   }
   for (const entry of [...copy.log, ...copy.writers.flatMap(({ switches }) => switches)]) entry[0] += shift;
   for (const phase of copy.outcome.phases) {
@@ -123,8 +124,8 @@ export function aligned(data, zero) {
  * @param {RunData["narration"]} narration
  * @param {number} shift
  */
-function shiftNarration({ steps, handovers, situations, changes }, shift) {
-  for (const step of steps) step.at += shift;
+function shiftNarration({ steps, milestones, handovers, situations, changes }, shift) {
+  for (const entry of [...steps, ...milestones]) entry.at += shift;
   for (const entry of [...changes, ...steps.flatMap(({ series }) => series ?? [])]) entry[0] += shift;
   for (const situation of situations) {
     if (situation.since !== undefined) situation.since += shift;

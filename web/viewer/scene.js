@@ -17,6 +17,8 @@ import { downLabel, duration, plural, slotsText } from "#web/viewer/util.js";
 /** @import { Run } from "./run.js" */
 /** @import { State } from "./state.js" */
 /** @import { Step } from "./headline.js" */
+/** @import { NodePairs } from "./format.d.ts" */
+/** @typedef {{ step: Step | undefined, chosen: number | null, unchecked: NodePairs }} Focus */
 
 /**
  * @typedef {object} Form
@@ -222,10 +224,10 @@ function marksOf({ name, badges = [] }, flags) {
 
 /**
  * @param {State} state
- * @param {{ step: Step | undefined, form: Form, labels: string[], chosen: number | null, isNarrow: boolean }} options
+ * @param {Focus & { form: Form, labels: string[], isNarrow: boolean }} options
  * @returns {Scene}
  */
-export function sceneOf(state, { step, form, labels, chosen, isNarrow }) {
+export function sceneOf(state, { step, form, labels, chosen, unchecked, isNarrow }) {
   const { members } = state.run;
   const sides = sidesOf(state);
   /** @param {number} node */
@@ -278,6 +280,6 @@ export function sceneOf(state, { step, form, labels, chosen, isNarrow }) {
     shards: shards.map((side) => side.map(({ top, bottom }) => ({ top: top.map(label), bottom: bottom.map(label) }))),
     marks,
     clients: clientCards(context),
-    meter: currentMeter(context, step),
+    meter: currentMeter(context, step, unchecked),
   };
 }

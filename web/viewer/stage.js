@@ -14,9 +14,8 @@ import { Traffic } from "#web/viewer/traffic.js";
 /** @import { Size } from "../picture/types.d.ts" */
 /** @import { BusMessage } from "./format.d.ts" */
 /** @import { Run } from "./run.js" */
-/** @import { Form } from "./scene.js" */
+/** @import { Focus, Form } from "./scene.js" */
 /** @import { State } from "./state.js" */
-/** @import { Step } from "./headline.js" */
 
 /**
  * The forms, with the units that each needs for a shard, for a replica and vertically. At `scaleMin`, a port
@@ -105,7 +104,7 @@ export class Stage {
 
   /**
    * @param {State} state
-   * @param {{ step: Step | undefined, chosen: number | null }} focus
+   * @param {Focus} focus
    * @param {Size} size
    */
   compose(state, focus, size) {
@@ -137,7 +136,7 @@ export class Stage {
 
   /**
    * @param {State} state
-   * @param {{ step: Step | undefined, chosen: number | null }} focus
+   * @param {Focus} focus
    */
   draw(state, focus) {
     if (!this.run.members.length) return;

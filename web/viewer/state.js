@@ -102,11 +102,6 @@ export class State {
      */
     this.missing = new Map();
     /**
-     * The values that each key has had on a master, without those that a master has overwritten.
-     * @type {Map<string, Set<string>>}
-     */
-    this.currentValues = new Map();
-    /**
      * The stalled replication links and the atomic slot migrations in progress.
      * @type {RunEvent<"stall" | "moves-at-once">[]}
      */
@@ -289,19 +284,8 @@ function supersedes(event, { is, from, to }) {
  */
 function applyKey(state, { node, key, value }) {
   const { keys } = state.nodes[node];
-  if (value === null) {
-    keys.delete(key);
-    return;
-  }
-
-  const values = state.currentValues.get(key) ?? new Set();
-  const before = keys.get(key);
-  if (state.isMaster(node)) {
-    if (before !== undefined) values.delete(before);
-    values.add(value);
-  }
-  state.currentValues.set(key, values);
-  keys.set(key, value);
+  if (value === null) keys.delete(key);
+  else keys.set(key, value);
 }
 
 /**

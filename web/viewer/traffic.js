@@ -18,6 +18,9 @@ const ARRIVAL_US = 10_000;
 /** The darts of a larger cluster would hide its nodes. */
 export const DART_NODES_MAX = 12;
 
+/** @param {Flight} flight */
+const hasArrived = ({ message, progress }) => progress === 1 && message.changes.length > 0;
+
 export class Traffic {
   /** @type {MessageWindow | null} */
   window = null;
@@ -111,7 +114,10 @@ export class Traffic {
   draw({ layout, picture }, state, { isPlaying, opened }) {
     const darts = [];
     const buttons = new Map();
-    for (const { message, progress, isStuck } of this.#flights(state, isPlaying)) {
+    // A message that has just changed something is drawn above those that it has caused.
+    const flights = this.#flights(state, isPlaying).sort((a, b) => Number(hasArrived(a)) - Number(hasArrived(b)));
+    for (const flight of flights) {
+      const { message, progress, isStuck } = flight;
       const from = this.labels[message.from];
       const to = this.labels[message.to];
       if (from === to || !layout.places[from] || !layout.places[to]) continue;
@@ -124,6 +130,7 @@ export class Traffic {
       const button = this.#buttons.get(message.id) ?? this.#button(message, state);
       const { x, y } = dartPosition(layout, picture, dart);
       button.style.cssText = `left:${x * layout.scale}px;top:${y * layout.scale}px`;
+      button.classList.toggle("arrived", hasArrived(flight));
       button.setAttribute("aria-pressed", String(message.id === opened?.id));
       buttons.set(message.id, button);
     }

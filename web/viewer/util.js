@@ -49,10 +49,10 @@ export function duration(us) {
 }
 
 /**
- * Formats the time since the first event as it appears on the clock.
+ * Formats the time since the first event as it appears on the clock. It truncates, as `sim timeline` does.
  * @param {number} us
  */
-export const elapsedText = (us) => `${(us / 1e6).toFixed(3)} s`;
+export const elapsedText = (us) => `${(Math.trunc(us / 1000) / 1000).toFixed(3)} s`;
 
 /** @param {SlotRange[]} runs */
 const slotCount = (runs) => runs.reduce((sum, [first, last]) => sum + last - first + 1, 0);

@@ -11,7 +11,7 @@ import { Run, aligned } from "#web/viewer/run.js";
 import { RunView } from "#web/viewer/run-view.js";
 import { Stops } from "#web/viewer/stops.js";
 import { Timeline } from "#web/viewer/timeline.js";
-import { duration, elapsedText } from "#web/viewer/util.js";
+import { duration, elapsedText, firstWhere } from "#web/viewer/util.js";
 
 /** @import { PackedRun, RunData } from "./format.d.ts" */
 /** @import { Host } from "./host.d.ts" */
@@ -131,7 +131,20 @@ export class Viewer {
     const { milestones } = this.narrators[0];
     const origin = milestones.find(({ step, at }) => step === 0 && at - zero < 50_000);
     const isRepeated = milestones.some(({ text, at }) => text === origin?.text && origin.at < at && at <= this.now.at);
-    return `${elapsedText(this.now.at - zero)} after the ${isRepeated ? "first " : ""}${origin?.text ?? "start"}`;
+    return `${this.periodText()} after the ${isRepeated ? "first " : ""}${origin?.text ?? "start"}`;
+  }
+
+  /** The step of a milestone includes its consequences, so the clock shows both its start and its end. */
+  periodText() {
+    const { zero } = this.stops;
+    const [narrator] = this.narrators;
+    const index = firstWhere(narrator.steps, ({ end }) => end > this.now.counts[0]) - 1;
+    const milestone = narrator.milestones.find(({ step }) => step === index);
+    const end = elapsedText(this.now.at - zero);
+    if (!milestone || narrator.steps[index].at !== this.now.at) return end;
+
+    const start = elapsedText(milestone.at - zero);
+    return start === end ? end : `${start.replace(" s", "")}–${end}`;
   }
 
   drawClock() {

@@ -1,23 +1,90 @@
-//! Selects the steps that the time bar names.
+//! Takes the milestones of the time bar from the timeline, and finds the step that shows each one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
 use crate::page::event::PageEventKind as Kind;
-use crate::page::narration::NarrationContext;
 use crate::page::narration::steps::NarrationStep;
+use crate::page::narration::{NarrationContext, NarrationInput};
+use sim_analysis::trace::RowContent;
 use sim_analysis::trace::formatter::milestones::{
-    ALL_SERVED, FIRST_SUSPICION, MARKED_FAIL, SLOTS_MOVE,
+    self, ALL_SERVED, FIRST_SUSPICION, MARKED_FAIL, SLOTS_MOVE, WRITES_LOST, WRITES_MISSING,
 };
+use sim_core::SharedSort;
+
+/// A row of the timeline that the time bar names.
+pub(super) struct Milestone {
+    at: u64,
+    text: String,
+}
 
 #[derive(Serialize)]
 pub(super) struct TimeBarLabel {
+    /// The step can end later, because it includes the consequences.
+    at: u64,
     step: usize,
     text: String,
 }
 
-pub(super) fn find(context: &NarrationContext<'_>, steps: &[NarrationStep]) -> Vec<TimeBarLabel> {
+/// Returns the milestones of the timeline, by the index of their first event on the page.
+pub(super) fn of_timeline(input: &NarrationInput<'_>) -> BTreeMap<usize, Milestone> {
+    let mut shown = BTreeMap::new();
+    for (index, event) in input.events.iter().enumerate() {
+        if let Some(source) = event.source {
+            shown.entry(source).or_insert(index);
+        }
+    }
+
+    let mut all = BTreeMap::new();
+    let mut seen = BTreeSet::new();
+    for row in &input.timeline.rows {
+        let Some(label) = milestones::label(&row.content) else { continue };
+        // These labels appear only once after each fault or command.
+        if [FIRST_SUSPICION, MARKED_FAIL, SLOTS_MOVE].contains(&label) && !seen.insert(label) {
+            continue;
+        }
+        if let RowContent::Input(_) | RowContent::Fault(_) | RowContent::ProcessDown(..) =
+            row.content
+        {
+            seen.clear();
+        }
+
+        let mut sources = row.described_events.iter();
+        let found = sources.find_map(|source| Some((*source, *shown.get(source)?)));
+        let Some((source, index)) = found else { continue };
+        let manager = input.trace.cli(source).and_then(|cli| cli.cluster_command());
+        all.insert(index, Milestone { at: row.at.0, text: manager.unwrap_or(label).to_owned() });
+    }
+    all
+}
+
+/// Returns the labels in the order of their steps.
+pub(super) fn labels(context: &NarrationContext<'_>, steps: &[NarrationStep]) -> Vec<TimeBarLabel> {
+    let mut labels = Vec::new();
+    for (index, step) in steps.iter().enumerate() {
+        if let Some(Milestone { at, text }) = context.milestone_of(step) {
+            labels.push(TimeBarLabel { at: *at, step: index, text: text.clone() });
+        }
+
+        // The audits of workloads have no rows.
+        let event = context.first_event(step);
+        let text = match event.what {
+            Kind::Missing(_) => WRITES_MISSING,
+            Kind::Lost { .. } => WRITES_LOST,
+            _ => continue,
+        };
+        labels.push(TimeBarLabel { at: event.at, step: index, text: text.to_owned() });
+    }
+
+    let first = labels.first().map_or(steps.len(), |label| label.step);
+    labels.extend(recoveries(context, steps).into_iter().filter(|label| label.step > first));
+    labels.shared_sort_by_key(|label| label.step);
+    labels
+}
+
+/// Returns a label for the end of each outage.
+fn recoveries(context: &NarrationContext<'_>, steps: &[NarrationStep]) -> Vec<TimeBarLabel> {
     // Clients may still be unable to write for a while after the masters have recovered.
     let mut waits = Vec::new();
     for step in steps {
@@ -28,34 +95,36 @@ pub(super) fn find(context: &NarrationContext<'_>, steps: &[NarrationStep]) -> V
     let endless_wait = context.source.write_outages.iter().find(|outage| !outage.is_over);
 
     let mut labels = Vec::new();
-    let mut seen = BTreeSet::new();
     let mut was_available = true;
     for (index, step) in steps.iter().enumerate() {
-        let has_begun = !labels.is_empty();
-        let event = context.first_event(step);
-        if let Some(label) = step.caption.label
-            && !seen.contains(label)
-        {
-            // These labels appear only once after each fault or command.
-            if [FIRST_SUSPICION, MARKED_FAIL, SLOTS_MOVE].contains(&label) {
-                seen.insert(label);
-            } else if context.row(event).is_some() || matches!(event.what, Kind::Down { .. }) {
-                seen.clear();
-            }
-
-            let manager =
-                event.source.and_then(|source| context.source.trace.cli(source)?.cluster_command());
-            labels.push(TimeBarLabel { step: index, text: manager.unwrap_or(label).to_owned() });
-        }
-
         let next_wait = waits.get(waits.partition_point(|wait| wait.end <= step.at));
         let is_available = !step.has_outage
             && next_wait.is_none_or(|wait| step.at < wait.start)
             && endless_wait.is_none_or(|wait| step.at < wait.from);
-        if has_begun && is_available && !was_available {
-            labels.push(TimeBarLabel { step: index, text: ALL_SERVED.to_owned() });
+        if is_available && !was_available {
+            let at = end_of_outage(context, &steps[index - 1], step);
+            labels.push(TimeBarLabel { at, step: index, text: ALL_SERVED.to_owned() });
         }
         was_available = is_available;
     }
     labels
+}
+
+/// Returns the time at which the record of service has no more outage. `step` can go on after that.
+fn end_of_outage(
+    context: &NarrationContext<'_>,
+    previous: &NarrationStep,
+    step: &NarrationStep,
+) -> u64 {
+    let mut end = step.at;
+    if previous.has_outage {
+        for event in context.events[previous.end.min(step.end)..step.end].iter().rev() {
+            match &event.what {
+                Kind::Service(service) if service.texts.has_outage => break,
+                Kind::Service(_) => end = event.at,
+                _ => {}
+            }
+        }
+    }
+    end
 }

@@ -16,10 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::page::event::PageEvent;
+use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::initial_state::InitialPageState;
+use crate::page::narration::flags::Health;
 use crate::page::narration::handovers::MigrationPeriods;
-use crate::page::narration::milestones::TimeBarLabel;
+use crate::page::narration::milestones::{Milestone, TimeBarLabel};
+use crate::page::narration::replay::PageReplay;
 use crate::page::narration::situations::Situations;
 use crate::page::narration::steps::NarrationStep;
 use crate::page::selection::ShownNodes;
@@ -65,7 +67,7 @@ impl PageNarration {
 
         PageNarration {
             is_large: context.is_large,
-            milestones: milestones::find(&context, &steps),
+            milestones: milestones::labels(&context, &steps),
             situations: Situations::of(&context, &steps),
             steps,
             handovers: context.handovers,
@@ -85,6 +87,8 @@ struct NarrationContext<'a> {
     handovers: Vec<MigrationPeriods>,
     /// The timeline's row for each command and fault, by the index of its event in the story.
     rows: BTreeMap<usize, &'a TimelineRow>,
+    /// The milestones, by the index of their event on the page.
+    milestones: BTreeMap<usize, Milestone>,
     /// The changes of the node timeout, by node and time.
     timeouts: BTreeMap<(NodeNo, u64), Millis>,
 }
@@ -115,6 +119,7 @@ impl<'a> NarrationContext<'a> {
             is_large: directory.members().count() > UNGROUPED_MAX,
             handovers: handovers::find(input.events),
             rows,
+            milestones: milestones::of_timeline(input),
             timeouts,
         }
     }
@@ -144,6 +149,34 @@ impl<'a> NarrationContext<'a> {
             Some((_, &timeout)) => timeout,
             None => self.source.trace.plan.nodes[node.index()].config.node_timeout,
         }
+    }
+
+    fn milestone_of(&self, step: &NarrationStep) -> Option<&Milestone> {
+        step.events.iter().find_map(|event| self.milestones.get(event))
+    }
+
+    /// Returns true if `node` counts a quorum against `peer` at a time, without marking it as FAIL.
+    fn has_unchecked_quorum(
+        &self,
+        state: &PageReplay<'_>,
+        at: u64,
+        node: NodeNo,
+        peer: NodeNo,
+    ) -> bool {
+        let view = state.node(node);
+        if self.source.trace.is_real()
+            || view.process == replay::ReplayedProcess::Paused
+            || view.health(peer) != Health::Pfail
+            || view.report_count(peer) < view.quorum.needed
+        {
+            return false;
+        }
+
+        let mut same_instant = self.events[state.applied..].iter().take_while(|it| it.at == at);
+        !same_instant.any(|event| {
+            matches!(event.what, PageEventKind::Fail { .. })
+                && (event.what.node(), event.what.subject()) == (Some(node), Some(peer))
+        })
     }
 
     fn sentence(&self, clause: &str) -> String {

@@ -88,8 +88,13 @@ fn find_series(context: &NarrationContext<'_>, steps: &[NarrationStep]) -> Vec<V
             continue;
         }
 
+        // Only the first step of a series is kept as it is, so a milestone starts a new one.
+        let is_milestone =
+            matches!(action, Some(SummaryAction::FlagPfail | SummaryAction::MarkFail))
+                && context.milestone_of(step).is_some();
         let series = open.entry(action).or_default();
-        if series.last().is_some_and(|&last| event.at - steps[last].at > PAUSE_MAX) {
+        if is_milestone || series.last().is_some_and(|&last| event.at - steps[last].at > PAUSE_MAX)
+        {
             all.push(std::mem::take(series));
         }
         series.push(index);
@@ -121,7 +126,7 @@ fn summary(
     if context.hides_nodes {
         reason.push(context.formatter.explain(Explanation::PartialCount));
     }
-    StepCaption { what: context.sentence(&clause), why: reason.join(" "), label: None }
+    StepCaption { what: context.sentence(&clause), why: reason.join(" "), effect: None }
 }
 
 /// Returns the slot changes that only complete a promotion. They are steps of their own if another

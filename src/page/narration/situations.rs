@@ -20,6 +20,8 @@ const PING_WAIT_MIN: u64 = 50_000;
 /// The viewer replaces this with the time since [`Situation::since`].
 const ELAPSED_PLACEHOLDER: &str = "{waited}";
 const DETAILS_MAX: usize = 2;
+/// In a large cluster, quorums are only counted while at most this many peers are suspected.
+const COUNTED_PEERS_MAX: usize = 4;
 
 #[derive(Serialize, Default)]
 pub(super) struct Situations {
@@ -38,6 +40,9 @@ struct Situation {
     /// True if the last step is a fault that no node has noticed, and so remains the headline.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_unnoticed: bool,
+    /// The nodes that count a quorum against a peer without having checked it, as (node, peer).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unchecked: Vec<(u32, u32)>,
 }
 
 impl Situations {
@@ -79,8 +84,10 @@ fn change_points(
     let zero = context.source.timeline.time_origin.0;
     let mut times = BTreeSet::new();
     for event in context.events {
-        // Failure reports are most of a large run, and no situation mentions them.
-        if !matches!(event.what, Kind::Reported { .. } | Kind::ReportOver { .. }) {
+        // Failure reports are most of a large run, and the one that completes a quorum marks FAIL.
+        if !context.is_large
+            || !matches!(event.what, Kind::Reported { .. } | Kind::ReportOver { .. })
+        {
             times.insert(event.at);
         }
     }
@@ -144,6 +151,8 @@ impl SituationWriter<'_> {
         }
 
         let mut situation = self.describe_shown_nodes(last_step);
+        situation.unchecked =
+            self.unchecked_quorums().into_iter().map(|(node, peer)| (node.0, peer.0)).collect();
         if self.run.hides_nodes && last_step.is_some() {
             let caveat = self.run.formatter.explain(Explanation::PartialCount);
             situation.why = format!("{} {caveat}", situation.why).trim_start().to_owned();
@@ -231,7 +240,7 @@ impl SituationWriter<'_> {
                     waited: ELAPSED_PLACEHOLDER,
                     timeout: timeout(node),
                 });
-                Situation { what, why: reason, since: Some(since), is_unnoticed: false }
+                Situation { what, why: reason, since: Some(since), ..Situation::default() }
             }
             _ => {
                 let mut timeouts = self.nodes_where(ReplayedNode::is_up).into_iter().map(timeout);
@@ -257,7 +266,11 @@ impl SituationWriter<'_> {
     /// Returns the most important sentences about an unhealthy cluster.
     fn details(&self) -> Vec<String> {
         let mut details = Vec::from_iter(self.state.service.causes.first().cloned());
-        details.extend(self.election().or_else(|| self.phase()));
+        let unchecked = self
+            .unchecked_quorums()
+            .first()
+            .map(|&(node, peer)| self.text(StatusMessage::QuorumUnchecked { node, peer }));
+        details.extend(self.election().or(unchecked).or_else(|| self.phase()));
         for (flags, is_fail) in [(&self.state.flags.fail, true), (&self.state.flags.pfail, false)] {
             if details.len() < DETAILS_MAX {
                 details.extend(self.flags(flags, is_fail));
@@ -266,6 +279,23 @@ impl SituationWriter<'_> {
         details.extend(self.refusal());
         details.truncate(DETAILS_MAX);
         details
+    }
+
+    /// Returns each node that has not checked its quorum against a peer yet, with that peer.
+    fn unchecked_quorums(&self) -> Vec<(NodeNo, NodeNo)> {
+        let suspected = &self.state.flags.pfail.by_peer;
+        if self.run.is_large && suspected.len() > COUNTED_PEERS_MAX {
+            return Vec::new();
+        }
+
+        let mut pairs = Vec::new();
+        for (&peer, nodes) in suspected {
+            pairs.extend(nodes.iter().map(|&node| (node, peer)));
+        }
+        pairs.retain(|&(node, peer)| {
+            self.run.has_unchecked_quorum(&self.state, self.now, node, peer)
+        });
+        pairs
     }
 
     fn election(&self) -> Option<String> {

@@ -38,9 +38,9 @@ pub(super) struct NarrationStep {
 pub(super) struct StepCaption {
     pub(super) what: String,
     pub(super) why: String,
-    /// The label, if the step can be a milestone.
-    #[serde(skip)]
-    pub(super) label: Option<&'static str>,
+    /// The event of the trace, if a bus message has caused the step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) effect: Option<usize>,
 }
 
 impl NarrationStep {
@@ -150,7 +150,13 @@ fn needs_caption(context: &NarrationContext<'_>, state: &PageReplay<'_>, index: 
 fn add(context: &NarrationContext<'_>, steps: &mut Vec<NarrationStep>, index: usize) {
     let event = &context.events[index];
     if let Some(last) = steps.last_mut() {
-        if is_consequence(context, last, event) || is_same_action(context, last, event) {
+        // A milestone is seen at its own time, so later flags are not merged with the first.
+        let has_milestone =
+            context.milestone_of(last).is_some() || context.milestones.contains_key(&index);
+        let is_apart =
+            has_milestone && matches!(event.what, Kind::Suspect { .. }) && event.at > last.at;
+        if is_consequence(context, last, event) || !is_apart && is_same_action(context, last, event)
+        {
             last.events.push(index);
             last.at = event.at;
             return;

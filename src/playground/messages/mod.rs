@@ -1,6 +1,7 @@
 //! Handles the `messages` request, which returns the bus messages around one time with their
 //! contents and effects.
 
+pub(super) mod causes;
 mod changes;
 mod recorder;
 

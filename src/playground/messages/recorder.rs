@@ -1,6 +1,6 @@
 //! Records bus messages, and the notices that each one causes on its receiver.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::playground::messages::PeerNames;
@@ -77,6 +77,9 @@ pub(super) struct MessageRecorder {
     retained_count: usize,
     in_flight: InFlight<u64>,
     open: BTreeMap<NodeNo, OpenMessage>,
+    /// The message that caused a node's notices in each event. If this is recorded, these messages
+    /// are never discarded.
+    handled: Option<BTreeMap<(NodeNo, EventId), u64>>,
 }
 
 impl MessageRecorder {
@@ -95,7 +98,21 @@ impl MessageRecorder {
             retained_count: 0,
             in_flight: InFlight::default(),
             open: BTreeMap::new(),
+            handled: None,
         }
+    }
+
+    /// Records the messages that cause a notice in a run that ends at `until`.
+    pub(super) fn keeping_causes(plan: &Plan, until: Time) -> MessageRecorder {
+        MessageRecorder {
+            handled: Some(BTreeMap::new()),
+            ..MessageRecorder::new(plan, until, None)
+        }
+    }
+
+    /// Returns the ID of the message that caused a node's notices in an event.
+    pub(super) fn message_handled_in(&self, node: NodeNo, event: EventId) -> Option<u64> {
+        self.handled.as_ref()?.get(&(node, event)).copied()
     }
 
     pub(super) fn peer_names<'a>(&'a self, ids: &'a Ids) -> PeerNames<'a> {
@@ -152,13 +169,14 @@ impl MessageRecorder {
             [last_before(from, sent.collect()), last_before(from, read.collect())].concat();
         recent.sort_unstable();
 
+        let causes = BTreeSet::from_iter(self.handled.iter().flat_map(BTreeMap::values));
         self.messages.retain(|id, message| {
             let is_current = match message.status {
                 DeliveryStatus::Pending => true,
                 DeliveryStatus::Read(at) => at >= from,
                 DeliveryStatus::Lost => message.sent >= from,
             };
-            is_current || recent.binary_search(id).is_ok()
+            is_current || recent.binary_search(id).is_ok() || causes.contains(id)
         });
         self.retained_count = self.messages.len();
     }
@@ -243,8 +261,11 @@ impl Observer for MessageRecorder {
             }
             RecordPayload::Notice { node, notice: Notice::EndOfBatch } => self.close(node, ids),
             RecordPayload::Notice { node, notice } => {
-                if let Some(open) = self.open_message(node, record) {
-                    open.notices.push(notice);
+                let Some(open) = self.open_message(node, record) else { return };
+                open.notices.push(notice);
+                let id = open.id;
+                if let Some(handled) = &mut self.handled {
+                    handled.insert((node, record.event), id);
                 }
             }
             _ => {}

@@ -1,6 +1,7 @@
 // The sentences that the viewer may show, as `[pattern, holds]`. `holds` receives the groups of the
 // pattern and returns true if the run supports the sentence.
 
+import { reporters } from "./picture.mjs";
 import { everySlot } from "./replay.mjs";
 
 // Returns true if a list such as "7000 and 7001" or "5 nodes" names only these nodes.
@@ -103,6 +104,15 @@ export function stateClaims(world) {
         return changes.some(
           ({ at, has_outage }, index) => has_outage && isTruncated(text, changes[index + 1]?.at - at),
         );
+      },
+    ],
+    [
+      /^(\S+) has a quorum of reports about (\S+), but checks it only when the next report arrives\.$/,
+      (name, peer) => {
+        const [node, about] = [name, peer].map(nodeOf);
+        const { needed } = past.findLast((event) => event.is === "quorum" && event.node === node)?.quorum ??
+          run.opening.nodes[node].quorum;
+        return nodes[node].flags.get(about) === "suspect" && reporters(world, node, about).length >= needed;
       },
     ],
     [/^Nothing has happened yet\.$/, () => !past.length],

@@ -39,24 +39,47 @@ function isWorkloadTrue({ line, verdicts }, { name, switches }, world) {
   return members.some((other) => nodes[other].master === node && cuts.has(`${node} ${other}`));
 }
 
-function isVerdictTrue(verdict, { write, reply }, world) {
-  const { at, members, nodes, nodeOf } = world;
-  if (!write || reply?.first_line !== "OK" || reply.at > at) return false;
-  if (!verdict.includes(` ${write.key} = ${write.value} `) && !verdict.includes(" a write ")) return false;
+// Values cannot identify a write, but a node that has the last write to a key must have its value.
+function hasValue(nodes, write, world) {
+  const [, key, value] = /^SET (\S+) (\S{1,20})$/.exec(write.text) ?? [];
+  const later = world.run.requests.slice(world.run.requests.findIndex(({ writes }) => writes.includes(write)) + 1);
+  if (!key || later.some(({ at, may_write }) => may_write && at <= world.at)) return true;
 
-  const all = members.filter((node) => nodes[node].keys.get(write.key) === write.value);
-  const running = all.filter((node) => nodes[node].up || nodes[node].how === "paused");
-  const named = nodeOf(verdict.split(" ").at(-1));
-  if (verdict.endsWith("gone from all nodes")) return !all.length;
-  if (verdict.endsWith("on no running node")) return !running.length;
-  if (verdict.endsWith("on no majority side")) return running.every((node) => hasNoMajority(world, node));
-  if (verdict.includes("only on")) return `${running}` === `${named}`;
-  if (verdict.includes("not on")) return !all.includes(named) && nodes[named].owned[write.slot];
-  return running.length > 1 && verdict.endsWith(`copied: on ${running.length} nodes`);
+  // Keys are sampled at other times than copies.
+  const isSampled = (node) =>
+    world.run.events.some(
+      (event) => event.is === "key" && event.node === node && event.value === value && event.at < world.at + 200_000,
+    );
+  const shown = nodes.filter((node) => world.members.includes(node));
+  return shown.every((node) => world.nodes[node].keys.get(key) === value || isSampled(node));
+}
+
+function isVerdictTrue(verdict, write, world) {
+  const { at, nodeOf } = world;
+  const state = write.states.findLast((state) => state.at <= at);
+  const [, lost, writer] = /^✕ lost: (.*?)…? on ([^\s,]+)(?:, and \d+ more)?$/.exec(verdict) ?? [];
+  if (lost) return state?.is === "lost" && write.text.startsWith(lost) && nodeOf(writer) === write.node;
+
+  const [, master, origin, missing] = /^! not safe: (\S+) lacks (\S+)'s (.*?)…?$/.exec(verdict) ?? [];
+  if (missing) {
+    const isThisWrite = write.text.startsWith(missing) && nodeOf(origin) === write.node;
+    return isThisWrite && state?.is === "missing" && state.master === nodeOf(master);
+  }
+
+  const [, name, claim] = /^. (.*?)…? (?:not safe|copied): (.*)$/.exec(verdict);
+  if (!state || !write.text.startsWith(name)) return false;
+
+  const { is, nodes } = state;
+  if (is !== "held" || !hasValue(nodes, write, world)) return false;
+  if (claim === "on no running node") return !nodes.length;
+  if (claim === "on no majority side") return nodes.every((node) => hasNoMajority(world, node));
+  if (claim.startsWith("only on")) return `${nodes}` === `${nodeOf(claim.split(" ").at(-1))}`;
+  return nodes.length > 1 && claim === `on ${nodes.length} nodes`;
 }
 
 function isRequestTrue({ line, verdicts }, { node, command, reply }, world) {
   const [, name, typed, answer] = /^(\S+)> (.*?)…? → (.*?)…?$/s.exec(line);
+  const writes = world.run.requests.flatMap((request) => request.writes);
   const isAnswered = reply && reply.at <= world.at;
   const replies = isAnswered
     ? [reply.first_line.replace("Could not connect", "no connection"), `${reply.lines} lines`]
@@ -65,7 +88,7 @@ function isRequestTrue({ line, verdicts }, { node, command, reply }, world) {
     world.nodeOf(name) === node &&
     command.startsWith(typed) &&
     (answer ? replies.some((text) => text.includes(answer)) : !isAnswered || !reply.first_line) &&
-    verdicts.every((verdict) => world.run.requests.some((request) => isVerdictTrue(verdict, request, world)))
+    verdicts.every((verdict) => writes.some((write) => isVerdictTrue(verdict, write, world)))
   );
 }
 

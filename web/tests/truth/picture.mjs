@@ -110,7 +110,7 @@ function voters({ past }, candidate) {
     .map(({ node }) => node);
 }
 
-function reporters({ run, past, nodes }, node, about) {
+export function reporters({ run, past, nodes }, node, about) {
   const all = new Set(nodes[node].master === null && nodes[node].flags.has(about) ? [node] : []);
   for (const event of [...run.opening.otherwise, ...past]) {
     if (event.node !== node || event.about !== about) continue;

@@ -13,7 +13,7 @@ pub struct TraceEvent {
     /// The simulation event during which this happened.
     pub event: EventId,
     /// The sender of the bus message that the node was handling, if any.
-    pub(crate) sender: Option<NodeNo>,
+    pub sender: Option<NodeNo>,
     /// True if the node has just started and is reporting state that it loaded from disk.
     pub is_loaded_state: bool,
     /// The index of the command event that caused this event, if any.

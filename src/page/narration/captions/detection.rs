@@ -6,7 +6,7 @@ use crate::page::event::{FailBasis, Heartbeat, PageEvent, PageEventKind as Kind}
 use crate::page::narration::captions::CaptionWriter;
 use crate::page::narration::distinct;
 use crate::page::narration::series::participants;
-use sim_analysis::trace::formatter::{Explanation, SummaryAction, milestones};
+use sim_analysis::trace::formatter::{Explanation, StatusMessage, SummaryAction};
 use sim_analysis::trace::{EventKind, MasterCount, RowContent};
 use sim_engine::NodeNo;
 use sim_node::{Coverage, Notice};
@@ -27,7 +27,9 @@ impl CaptionWriter<'_> {
 
         let state = self.state.node(node);
         let quorum = state.quorum;
-        if self.nodes.len() > 1 {
+        if let Some(text) = self.unchecked_quorum() {
+            self.add_remark(&text);
+        } else if self.nodes.len() > 1 {
             let mut masters = self.nodes.to_vec();
             masters.retain(|&node| self.state.node(node).quorum.counts_own_flag);
             self.explain(Explanation::CountedSuspicions(&masters, quorum));
@@ -49,6 +51,15 @@ impl CaptionWriter<'_> {
             Some(Heartbeat::Pong) => self.explain(Explanation::PongLost),
             None => {}
         }
+    }
+
+    /// Describes the first flag of the step that completes a quorum without leading to FAIL.
+    fn unchecked_quorum(&self) -> Option<String> {
+        let (node, peer) = self.node_peer_pairs().into_iter().find(|&(node, peer)| {
+            self.run.source.selected.contains(node)
+                && self.run.has_unchecked_quorum(self.state, self.at, node, peer)
+        })?;
+        Some(self.run.formatter.describe_status(StatusMessage::QuorumUnchecked { node, peer }))
     }
 
     pub(super) fn describe_pfail_cleared(&mut self) {
@@ -91,9 +102,6 @@ impl CaptionWriter<'_> {
     pub(super) fn describe_fail(&mut self, basis: &FailBasis, reporters: &[u32]) {
         self.summary_headline();
         let senders = self.senders();
-        if senders.is_empty() && (self.run.source.trace.is_real() || !reporters.is_empty()) {
-            self.caption.label = Some(milestones::MARKED_FAIL);
-        }
 
         let node = self.nodes[0];
         let reporters = &distinct(reporters.iter().copied().map(NodeNo));

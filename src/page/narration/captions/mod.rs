@@ -10,7 +10,7 @@ use crate::page::narration::replay::PageReplay;
 use crate::page::narration::series::{action_of, participants};
 use crate::page::narration::steps::{NarrationStep, StepCaption};
 use crate::page::narration::{NarrationContext, distinct};
-use sim_analysis::trace::formatter::{self, Explanation, Participants, StatusMessage, milestones};
+use sim_analysis::trace::formatter::{self, Explanation, Participants, StatusMessage};
 use sim_analysis::trace::{EventKind, RowContent, StartKind, StopCause};
 use sim_core::Span;
 use sim_engine::{Fault, NodeNo, WriteLossCause};
@@ -41,8 +41,20 @@ pub(super) fn write(context: &NarrationContext<'_>, steps: &mut [NarrationStep])
             caption: StepCaption::default(),
         };
         writer.describe();
-        step.caption = writer.caption;
+        step.caption = StepCaption { effect: effect_of_message(context, first), ..writer.caption };
     }
+}
+
+/// Returns the event's index in the trace, if its node was handling a bus message.
+fn effect_of_message(context: &NarrationContext<'_>, event: &PageEvent) -> Option<usize> {
+    let source = event.source?;
+    // A save of nodes.conf can separate a decision from its message.
+    let follows_save = match &event.what {
+        Kind::Vote { .. } => true,
+        Kind::Promoted { voters, .. } => !voters.is_empty(),
+        _ => false,
+    };
+    (follows_save || context.source.trace.events[source].sender.is_some()).then_some(source)
 }
 
 struct CaptionWriter<'a> {
@@ -74,14 +86,7 @@ impl CaptionWriter<'_> {
                 self.quote_timeline();
                 self.explain(Explanation::FlagsKept);
             }
-            Kind::Fault { ref text } => {
-                self.caption.what = self.run.sentence(text);
-                if let Some(row) = self.run.row(self.first)
-                    && let RowContent::Fault(faults) = &row.content
-                {
-                    self.caption.label = milestones::network_label(faults);
-                }
-            }
+            Kind::Fault { ref text } => self.caption.what = self.run.sentence(text),
             Kind::Observed { ref text, ref log, .. } => {
                 self.caption.what = self.run.sentence(text);
                 let messages: Vec<_> = log.iter().map(|line| log_message(line)).collect();
@@ -109,12 +114,8 @@ impl CaptionWriter<'_> {
                 self.caption.what = self.run.formatter.describe_status(StatusMessage::Writable);
                 self.explain(Explanation::WorkloadsBlockedFor(Span(self.first.at - since)));
             }
-            Kind::Missing(_) => {
-                self.describe_losses(formatter::missing_writes, milestones::WRITES_MISSING)
-            }
-            Kind::Lost { .. } => {
-                self.describe_losses(formatter::lost_writes, milestones::WRITES_LOST)
-            }
+            Kind::Missing(_) => self.describe_losses(formatter::missing_writes),
+            Kind::Lost { .. } => self.describe_losses(formatter::lost_writes),
 
             _ => self.describe_topology(),
         }
@@ -122,7 +123,6 @@ impl CaptionWriter<'_> {
 
     fn headline(&mut self, content: &RowContent) {
         self.caption.what = self.run.sentence(&self.run.formatter.describe_event(content));
-        self.caption.label = milestones::label(content);
     }
 
     /// Sets a headline without the details, for events that differ in them.
@@ -136,7 +136,6 @@ impl CaptionWriter<'_> {
         let row =
             self.run.row(self.first).expect("only commands and faults with a row become steps");
         self.caption.what = self.run.sentence(&row.text);
-        self.caption.label = milestones::label(&row.content);
     }
 
     /// Appends to the explanation, unless that would repeat it.
@@ -226,14 +225,13 @@ impl CaptionWriter<'_> {
         }
     }
 
-    fn describe_losses(&mut self, headline: fn(u64) -> String, label: &'static str) {
+    fn describe_losses(&mut self, headline: fn(u64) -> String) {
         let losses = self.events.iter().filter_map(|event| match &event.what {
             Kind::Missing(loss) | Kind::Lost { loss, .. } => Some(loss),
             _ => None,
         });
         let writes = losses.clone().map(|loss| loss.writes).sum();
         self.caption.what = self.run.sentence(&headline(writes));
-        self.caption.label = Some(label);
 
         let source = self.run.source;
         let pronoun = if writes == 1 { "it" } else { "them" };

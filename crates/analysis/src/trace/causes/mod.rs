@@ -59,7 +59,7 @@ impl CausalGraph {
 
     /// Returns the direct causes of an event.
     #[must_use]
-    pub(crate) fn direct_causes(&self, event: usize) -> &[usize] {
+    pub fn direct_causes(&self, event: usize) -> &[usize] {
         match self.offsets.get(event..) {
             Some(&[start, end, ..]) => &self.causes[start..end],
             _ => &[],

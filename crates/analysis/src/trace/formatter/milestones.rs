@@ -39,8 +39,7 @@ pub fn label(content: &RowContent) -> Option<&'static str> {
 }
 
 /// Returns the label of the first fault that cuts or restores network paths.
-#[must_use]
-pub fn network_label(faults: &[Fault]) -> Option<&'static str> {
+fn network_label(faults: &[Fault]) -> Option<&'static str> {
     Some(match faults.iter().find_map(PathChange::of)? {
         PathChange::Cut => "cut",
         PathChange::Restored => "heal",

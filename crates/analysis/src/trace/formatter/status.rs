@@ -39,6 +39,11 @@ pub enum StatusMessage<'a> {
         is_fail: bool,
         by: Option<&'a [NodeNo]>,
     },
+    /// The node counts a quorum of reports about the peer, but has not marked it as FAIL.
+    QuorumUnchecked {
+        node: NodeNo,
+        peer: NodeNo,
+    },
 
     AwaitingElection(&'a [NodeNo]),
     AwaitingVotes(&'a [NodeNo]),
@@ -57,6 +62,11 @@ impl EventFormatter<'_> {
     pub fn describe_status(&self, status: StatusMessage<'_>) -> String {
         let are = |nodes| self.subject_with_verb(nodes, "is", "are");
         let text: &str = match status {
+            StatusMessage::QuorumUnchecked { node, peer } => &format!(
+                "{} has a quorum of reports about {}, but checks it only when the next report arrives.",
+                self.names.name(node),
+                self.names.name(peer)
+            ),
             StatusMessage::NoEventsYet => "Nothing has happened yet.",
             StatusMessage::Introduction(servers) => &self.introduction(servers),
             StatusMessage::NoCluster => "No node of this scenario is in cluster mode.",
