@@ -130,31 +130,48 @@ impl ClientActivity {
     /// Returns the requests in time order. Omits those whose node or reply cannot be determined.
     pub(super) fn requests(&self, trace: &Trace<'_>) -> Vec<PageCommand> {
         let runs = self.terminals.commands.iter();
-        let mut commands: Vec<_> =
-            runs.filter_map(|run| requests_of(trace.plan, run)).flatten().collect();
-        commands.shared_sort_by_key(|command| command.at);
+        let mut invocations: Vec<_> =
+            runs.filter_map(|run| Some((run.at, requests_of(trace.plan, run)?))).collect();
         for write in data_loss::write_histories(trace) {
-            if let Some(command) = request_of(&mut commands, &write) {
-                command.writes.push(PageWrite::of(write));
+            let Some((invocation, index)) = request_of(&invocations, &write) else { continue };
+            let (_, commands) = &mut invocations[invocation];
+
+            // A session can print its transcript long after the write, for example after WAIT.
+            for command in &mut commands[..=index] {
+                command.set_answered_by(write.acknowledged_at.0);
             }
+            commands[index].writes.push(PageWrite::of(write));
         }
+
+        let mut commands = Vec::from_iter(invocations.into_iter().flat_map(|(_, all)| all));
+        commands.shared_sort_by_key(|command| command.at);
         commands
     }
 }
 
-/// Returns the request whose reply has acknowledged a write. Equal commands differ in their times.
-fn request_of<'c>(
-    commands: &'c mut [PageCommand],
+/// Returns the indices of the invocation and the request whose reply has acknowledged a write.
+/// Each invocation comes with its start. Equal commands differ in their times.
+fn request_of(
+    invocations: &[(u64, Vec<PageCommand>)],
     write: &WriteHistory,
-) -> Option<&'c mut PageCommand> {
+) -> Option<(usize, usize)> {
     let acknowledged_at = write.acknowledged_at.0;
-    let sent = commands.partition_point(|command| command.at <= acknowledged_at);
-    let candidates = commands[..sent].iter_mut().filter_map(|command| {
-        let delay = command.reply.as_ref()?.at.checked_sub(acknowledged_at)?;
-        write.is_acknowledged_by(&command.args).then_some((delay, command))
-    });
-    let nearest = candidates.min_by_key(|(delay, command)| (*delay, command.writes.len()));
-    nearest.map(|(_, command)| command)
+    let mut candidates = Vec::new();
+    for (invocation, (started_at, commands)) in invocations.iter().enumerate() {
+        if *started_at > acknowledged_at {
+            continue;
+        }
+        for (index, command) in commands.iter().enumerate() {
+            if let Some(reply) = &command.reply
+                && reply.at >= acknowledged_at
+                && write.is_acknowledged_by(&command.args)
+            {
+                candidates.push((reply.at, command.writes.len(), invocation, index));
+            }
+        }
+    }
+    let (_, _, invocation, index) = candidates.into_iter().min()?;
+    Some((invocation, index))
 }
 
 /// Reads the requests of one redis-cli invocation from its transcript. Returns `None` if the
@@ -200,6 +217,14 @@ impl PageCommand {
             may_write: !args.is_empty() && may_write(&args),
             writes: Vec::new(),
             args,
+        }
+    }
+
+    /// Moves the request and its reply back to `at`, if they are later.
+    fn set_answered_by(&mut self, at: u64) {
+        self.at = self.at.min(at);
+        if let Some(reply) = &mut self.reply {
+            reply.at = reply.at.min(at);
         }
     }
 

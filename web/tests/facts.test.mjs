@@ -141,6 +141,25 @@ test("the first PFAIL is shown at its own time", async (t) => {
   assert.match(await page.locator(".what").textContent(), /^7001 flags 7002 as PFAIL/);
 });
 
+test("the writes of a session have their own times and fates", async (t) => {
+  const session = ["set b 1", "set b 1", "multi", "incr b", "incr b", "exec", "wait 2 1000"].map((line) => `> ${line}`);
+  // A delayed step, as the playground adds it, prints its transcript only when it ends.
+  const writing = ["after 1ms redis-cli -p 7000", ...session, "wait 2s"];
+  const failover = ["kill 7000", "wait 6s", "heal", "start 7000", "wait 5s"];
+  const steps = ["wait 1s", "cut 7000 <-> 7003", ...writing, ...failover];
+  const page = await open(t, writeSteps("session", steps));
+  const requests = await page.evaluate(() => showRuns.current.data[0].requests);
+  assert.deepEqual(
+    requests.map(({ writes }) => writes.length),
+    [1, 1, 0, 0, 0, 2, 0],
+  );
+
+  await page.evaluate((at) => showRuns.current.seek(at + 500_000), requests[0].at);
+  assert.deepEqual(await page.locator(".client .write").allTextContents(), ["! INCR b not safe: only on 7000"]);
+  await page.keyboard.press("End");
+  assert.deepEqual(await page.locator(".client .write").allTextContents(), ["✕ lost: INCR b on 7000, and 3 more"]);
+});
+
 for (const command of ["set b 1", "incr b"]) {
   test(`\`${command}\` on both sides of a cut is two writes, of which one is lost`, async (t) => {
     const writeAt = (port) => `beside ${port}: redis-cli -p ${port} ${command}`;
