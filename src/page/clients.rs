@@ -6,9 +6,12 @@ use serde::Serialize;
 
 use crate::page::script::ScriptTimes;
 use crate::page::terminals::{CliRun, PageTerminals};
+use crate::page::writes::PageWrite;
+use sim_analysis::trace::{Trace, WriteHistory, data_loss};
 use sim_core::text::split_args;
 use sim_core::{SharedSort, Slot, Time};
 use sim_engine::NodeNo;
+use sim_node::clients::command::may_write;
 use sim_runner::{CliStart, Record, RecordEvent, StepProgress};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step};
@@ -39,8 +42,11 @@ pub(super) struct PageCommand {
     follows: bool,
     command: String,
     reply: Option<PageReply>,
-    /// The effect of a plain SET.
-    write: Option<PageWrite>,
+    may_write: bool,
+    /// The writes that the reply acknowledges. Only EXEC can have several.
+    writes: Vec<PageWrite>,
+    #[serde(skip)]
+    args: Vec<Vec<u8>>,
 }
 
 #[derive(Serialize)]
@@ -48,13 +54,6 @@ struct PageReply {
     at: u64,
     first_line: String,
     lines: usize,
-}
-
-#[derive(Serialize)]
-struct PageWrite {
-    key: String,
-    value: String,
-    slot: u16,
 }
 
 #[derive(Debug, Default)]
@@ -129,13 +128,50 @@ impl ClientActivity {
     }
 
     /// Returns the requests in time order. Omits those whose node or reply cannot be determined.
-    pub(super) fn requests(&self, plan: &Plan) -> Vec<PageCommand> {
+    pub(super) fn requests(&self, trace: &Trace<'_>) -> Vec<PageCommand> {
         let runs = self.terminals.commands.iter();
-        let mut commands: Vec<_> =
-            runs.filter_map(|run| requests_of(plan, run)).flatten().collect();
+        let mut invocations: Vec<_> =
+            runs.filter_map(|run| Some((run.at, requests_of(trace.plan, run)?))).collect();
+        for write in data_loss::write_histories(trace) {
+            let Some((invocation, index)) = request_of(&invocations, &write) else { continue };
+            let (_, commands) = &mut invocations[invocation];
+
+            // A session can print its transcript long after the write, for example after WAIT.
+            for command in &mut commands[..=index] {
+                command.set_answered_by(write.acknowledged_at.0);
+            }
+            commands[index].writes.push(PageWrite::of(write));
+        }
+
+        let mut commands = Vec::from_iter(invocations.into_iter().flat_map(|(_, all)| all));
         commands.shared_sort_by_key(|command| command.at);
         commands
     }
+}
+
+/// Returns the indices of the invocation and the request whose reply has acknowledged a write.
+/// Each invocation comes with its start. Equal commands differ in their times.
+fn request_of(
+    invocations: &[(u64, Vec<PageCommand>)],
+    write: &WriteHistory,
+) -> Option<(usize, usize)> {
+    let acknowledged_at = write.acknowledged_at.0;
+    let mut candidates = Vec::new();
+    for (invocation, (started_at, commands)) in invocations.iter().enumerate() {
+        if *started_at > acknowledged_at {
+            continue;
+        }
+        for (index, command) in commands.iter().enumerate() {
+            if let Some(reply) = &command.reply
+                && reply.at >= acknowledged_at
+                && write.is_acknowledged_by(&command.args)
+            {
+                candidates.push((reply.at, command.writes.len(), invocation, index));
+            }
+        }
+    }
+    let (_, _, invocation, index) = candidates.into_iter().min()?;
+    Some((invocation, index))
 }
 
 /// Reads the requests of one redis-cli invocation from its transcript. Returns `None` if the
@@ -170,6 +206,7 @@ fn requests_of(plan: &Plan, run: &CliRun) -> Option<Vec<PageCommand>> {
 impl PageCommand {
     fn new(cli: &RedisCli, at: u64, node: NodeNo, words: &[String]) -> PageCommand {
         let beside = cli.same_side_node().map(|node| node.0);
+        let args = Vec::from_iter(words.iter().map(|word| word.as_bytes().to_vec()));
         PageCommand {
             at,
             node: node.0,
@@ -177,7 +214,17 @@ impl PageCommand {
             follows: options(cli).iter().any(|option| option == "-c"),
             command: truncated(&words.join(" ")),
             reply: None,
-            write: parse_write(words),
+            may_write: !args.is_empty() && may_write(&args),
+            writes: Vec::new(),
+            args,
+        }
+    }
+
+    /// Moves the request and its reply back to `at`, if they are later.
+    fn set_answered_by(&mut self, at: u64) {
+        self.at = self.at.min(at);
+        if let Some(reply) = &mut self.reply {
+            reply.at = reply.at.min(at);
         }
     }
 
@@ -199,15 +246,6 @@ fn parse_prompt(plan: &Plan, line: &str) -> Option<(NodeNo, Vec<String>)> {
 
 fn options(cli: &RedisCli) -> &[String] {
     &cli.words[..cli.words.len() - cli.command().len()]
-}
-
-fn parse_write(words: &[String]) -> Option<PageWrite> {
-    let [name, key, value] = words else { return None };
-    if !name.eq_ignore_ascii_case("set") {
-        return None;
-    }
-    let slot = Slot::of_key(key.as_bytes()).number();
-    Some(PageWrite { key: key.clone(), value: value.clone(), slot })
 }
 
 fn truncated(text: &str) -> String {
