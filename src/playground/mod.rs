@@ -50,6 +50,8 @@ enum PageRequest {
     Run { name: String, text: String },
     /// Returns the bus messages around a time, or only those of one node.
     Messages { text: String, at: JsInteger, node: Option<u32> },
+    /// Returns the messages that led to the `effect` of a caption, whose step ends at `at`.
+    Causes { text: String, at: JsInteger, effect: usize },
     /// Returns the scenario of the sandbox.
     Sandbox,
     /// Runs a scenario of the guided tour, optionally with another node timeout in milliseconds.
@@ -111,7 +113,7 @@ pub fn handle_request(request: &[u8]) -> Vec<u8> {
 /// Returns the reply to a request that could not be completed.
 #[cfg(feature = "terminal")]
 pub(crate) fn error_reply(message: String, hint: &str) -> Vec<u8> {
-    to_json(&json!({ "mistakes": [PageError::plain(message).hint(hint)] }))
+    to_json(&json!({ "mistakes": [PageError::unanswered(message).hint(hint)] }))
 }
 
 /// Loads a scenario that is about to be run, and checks it against the [`limits`].
@@ -139,6 +141,9 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         PageRequest::Run { name, text } => run::reply(&name, &text)?,
         PageRequest::Messages { text, at, node } => {
             to_json(&messages::window(&text, Time(at.0), node.map(NodeNo))?)
+        }
+        PageRequest::Causes { text, at, effect } => {
+            to_json(&messages::causes::chain(&text, Time(at.0), effect)?)
         }
         PageRequest::Sandbox => to_json(&json!({ "text": SANDBOX })),
         PageRequest::Tour { scenario, timeout } => to_json(&tour::run(scenario, timeout)?),
@@ -186,7 +191,10 @@ fn viewer() -> String {
 }
 
 fn library() -> serde_json::Value {
-    let entry = |shipped: BuiltIn| json!({ "name": shipped.name(), "title": shipped.title() });
+    let entry = |shipped: BuiltIn| {
+        let is_slow = shipped.is_slow();
+        json!({ "name": shipped.name(), "title": shipped.title(), "is_slow": is_slow })
+    };
     let words: toml::Table = GLOSSARY.parse().unwrap_or_default();
     let versions: Vec<_> = Version::one_per_series()
         .map(|(name, version)| json!({ "name": name, "title": version.title() }))
@@ -256,11 +264,8 @@ fn check_goal(name: &str, text: &str) -> Result<serde_json::Value, PageErrors> {
     };
     let verdict = lesson::check_goal(goal, "scenario", text.as_bytes());
     Ok(match verdict.map_err(|rejected| error::from_diagnostics(&rejected))? {
-        GoalResult::Reached => json!({ "reached": true }),
+        GoalResult::Reached(account) => json!({ "reached": true, "account": account }),
         GoalResult::NotReached(reason) => json!({ "reached": false, "why": reason }),
-        GoalResult::ForbiddenStep(step) => {
-            json!({ "reached": false, "why": format!("`{step}` is not allowed in this lesson") })
-        }
     })
 }
 

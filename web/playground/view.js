@@ -11,8 +11,8 @@ let messageFeed = null;
 // The current time, in microseconds since the start of the run.
 let now = 0;
 let viewer = null;
-// The factor by which the current playback exceeds the selected speed.
-let speedFactor = 1;
+// The factor by which a timed playback exceeds the selected speed, or null in ordinary playback.
+let speedFactor = null;
 // Identifies the running call of `playUntil`, or is null if there is none.
 let fastForward = null;
 
@@ -43,7 +43,8 @@ function showResult() {
     get pauses() {
       return scriptPanel?.root.isConnected ? scriptPanel.pauses() : [];
     },
-    speed: () => SPEEDS[$("speed").value] * speedFactor,
+    speed: () => SPEEDS[$("speed").value] * (speedFactor ?? 1),
+    holdsCaptions: () => speedFactor === null,
     moved: (at) => {
       now = Math.round(at);
       stopTime();
@@ -55,7 +56,7 @@ function showResult() {
       drawMoment();
     },
     ended: async () => {
-      if (await extendScript()) startTime();
+      if (await enqueue(extendScript)) startTime();
       else drawMoment();
     },
     toggle: toggleTime,
@@ -66,6 +67,7 @@ function showResult() {
     // A fast forward passes many windows of messages, and draws none of them.
     messages: (at, chosen) =>
       fastForward ? null : messageFeed.windowAt({ text: runText, at, nodes: runResult.page.nodes.length, chosen }),
+    causes: (effect, at) => ENGINE.ask({ ask: "causes", text: runText, at, effect }),
     presentation: (isPresentation) => document.body.classList.toggle("presentation", isPresentation),
     actions: (node) => (restrictions?.actions ?? actionsFor)(node),
     toggleLink,
@@ -111,7 +113,7 @@ function stopTime() {
 // Extends the script by one minute. Returns false if the run ended with a failure or has a fixed
 // end.
 const extendScript = async () =>
-  runResult.ending === "done" && restrictions?.end === undefined && change({ ask: "go-on", text: TEXT.value });
+  runResult.ending === "done" && restrictions?.end === undefined && change({ ask: "go-on" }, undefined, AMENDMENT);
 
 // The duration of one leg of `playUntil`, and the maximum number of legs.
 const LEG_MS = 400;
@@ -148,6 +150,7 @@ async function skipNow(seconds) {
   stopTime();
   const at = now + seconds * 1e6;
   while (at > runResult.ended && (await extendScript()));
+  if (now >= runResult.ended && runResult.ending !== "done") notice(`No more time can pass: ${endOfRunText(runResult.failure)}.`);
   seek(at);
   if (wasPlaying) startTime();
 }
@@ -157,7 +160,7 @@ const SPEEDS = [0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1];
 
 function drawSpeed() {
   const speed = SPEEDS[$("speed").value];
-  const text = speed === 1 ? "real time" : `1/${Math.round(1 / speed)}`;
+  const text = speed === 1 ? "full speed" : `1/${Math.round(1 / speed)}`;
   $("speed").nextElementSibling.value = text;
   $("speed").setAttribute("aria-valuetext", text);
 }
@@ -169,14 +172,17 @@ function setSpeed(speed) {
 }
 drawSpeed();
 
-// Starts playback.
-function startTime(factor = 1) {
+// Starts playback. With a factor, it is timed: it must take as long as its button says, so the clock
+// is not held at captions.
+function startTime(factor = null) {
   speedFactor = factor;
+  messageFeed.resume();
   viewer.play();
   drawMoment();
 }
 
-const toggleTime = () => (isPlaying() ? stopTime() : startTime());
+// A pending action has stopped the clock and may restart it, so the toggle must come after it.
+const toggleTime = () => (isPlaying() ? stopTime() : enqueue(() => (isPlaying() ? stopTime() : startTime())));
 
 // The number of seconds to skip for each shortcut key.
 const JUMPS = { "0": 0.5, "1": 1, "5": 5 };
@@ -191,8 +197,9 @@ $("jumps").append(
 
 // Shortcuts work everywhere except in form fields and the scrollable terminal output.
 function handleKey(event) {
-  if (!runResult || $("playground-screen").hidden || event.defaultPrevented) return;
-  if (event.target.matches("select, textarea, input:not([type=checkbox]), #printed, #glossary")) return;
+  if (!session || $("playground-screen").hidden || event.defaultPrevented) return;
+  if (event.target.matches("select, textarea, input:not([type=checkbox], [type=range])")) return;
+  if (event.key !== " " && event.target.matches("#printed, #glossary")) return;
   if ($("picker").open || event.ctrlKey || event.metaKey || event.altKey) return;
   if (JUMPS[event.key]) skip(JUMPS[event.key]);
   else if (event.view === window) viewer.handleKey(event);

@@ -1,6 +1,6 @@
 // The interface through which the playground controls the viewer.
 
-import type { MessageWindow } from "./format.d.ts";
+import type { CauseLink, MessageWindow } from "./format.d.ts";
 
 export interface Host {
   /** The initial time, and the latest time that can be displayed. */
@@ -10,6 +10,8 @@ export interface Host {
   pauses?: number[];
   /** Returns the playback speed as a fraction of real time. */
   speed(): number;
+  /** Returns true if playback holds the clock at each step, so that its caption can be read. */
+  holdsCaptions(): boolean;
   /** Called when the user seeks, on every frame of playback, and when playback reaches the end. */
   moved(at: number): void;
   passed(at: number): void;
@@ -20,7 +22,9 @@ export interface Host {
   chosen(name: string): boolean;
   /** Returns the bus messages around a time. If they are not known yet, the host calls `redraw` once they are. */
   messages(at: number, chosen: number | null): MessageWindow | null;
-  actions(node: { name: string; up: boolean; how: string; cut: string[]; others: string[] }): Action[];
+  /** Returns the causes of a step's `effect`, which happens by `at`. The reply to a failed request has no links. */
+  causes(effect: number, at: number): Promise<{ links?: CauseLink[] }>;
+  actions(node: { name: string; up: boolean; how: string; others: string[] }): Action[];
   /** Called after a drag between two nodes. */
   toggleLink(one: string, other: string, isCut: boolean): void;
   presentation(isOn: boolean): void;
