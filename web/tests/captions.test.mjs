@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { createHash } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,7 +11,7 @@ import { after, test } from "node:test";
 import { pathToFileURL } from "node:url";
 
 import { browser } from "./browser.mjs";
-import { everyNth } from "./size.mjs";
+import { IS_EXTENDED } from "./size.mjs";
 
 const { SIM } = process.env;
 const directory = mkdtempSync(join(tmpdir(), "sim-truth-"));
@@ -122,7 +123,8 @@ test("captions agree with the logs and the timeline in the built-in scenarios", 
   const page = await browser.newPage();
   // Skip the scenario that simulates 24 hours of partitions, because it takes several minutes.
   const names = (await sim("examples")).match(/^@\S+/gm).filter((name) => name !== "@antirez_partitions");
-  const sample = everyNth(5, names);
+  // The sample depends on each name alone, so that a new scenario does not replace the others.
+  const sample = names.filter((name) => IS_EXTENDED || createHash("sha1").update(name).digest()[0] % 5 === 0);
   let facts = 0;
   for (const name of sample) {
     const [captions, lines] = await Promise.all([read(page, name), sim("timeline", name, "--format", "json")]);
