@@ -210,7 +210,8 @@ pub struct CliStart {
     pub delayed_step: Option<String>,
 }
 
-/// An event in the replacement of a pod, or the end of a container's grace period.
+/// An event in the replacement of a pod, a restart by the kubelet, or the end of a container's grace
+/// period.
 #[derive(Debug, Clone)]
 pub struct PodEvent {
     pub node: NodeNo,
@@ -228,6 +229,8 @@ pub enum PodChange {
     /// The server was still running at the end of the grace period.
     Killed,
     Started,
+    /// The kubelet starts a server that has exited, in the same pod.
+    Restarted,
     Ready,
     /// The pod did not become ready, or waited in vain for others, so `remaining` pods were never
     /// replaced.

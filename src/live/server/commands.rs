@@ -158,6 +158,7 @@ impl LiveCluster<'_> {
     fn describe_state(&self, node: NodeNo) -> &'static str {
         match self.session.status(node) {
             _ if self.peers.contains(node) => "a real server",
+            _ if self.session.is_stopped_container(node) => "down",
             _ if !self.session.has_power(node) => "without power",
             _ if !self.session.is_reachable(node) => "cut off from clients",
             ProcessStatus::Down => "down",

@@ -20,7 +20,6 @@ cluster.names = "redis-{1..6}"
 const LAG: [&str; 2] = ["docker pause redis-4", "docker exec redis-1 redis-cli set b 1"];
 
 const KILLED: &str = "has exceeded its grace period";
-const POD_NOTE: &str = "Kubernetes would restart";
 
 fn with_lag(steps: &[&str]) -> String {
     printed(REDIS_7, &[&LAG, steps].concat())
@@ -207,48 +206,86 @@ fn compose_explains_why_it_changes_nothing() {
     assert_refused(NAMED, &["docker start redis-1"], "is already running");
 }
 
-#[test]
-fn an_exit_in_a_pod_gets_a_note_until_its_hint_is_followed() {
-    let header = format!("script.auto-wait = true\n{NAMED}");
-    for command in [
-        &["kubectl exec redis-1 -- redis-cli shutdown nosave"][..],
-        &["kubectl exec redis-1 -- redis-cli debug segfault"],
-        &["kubectl exec redis-2 -- redis-cli -h redis-1 shutdown"],
-        &["kubectl exec -it redis-1 -- redis-cli", "shutdown"],
-    ] {
-        let note = ["redis-1 has exited", POD_NOTE, "add `wait 2s` and `start redis-1`"];
-        sim("run a.toml", &header, command).assert(0, &note);
+/// Every container has an address of its own, as on a bridge network.
+const BRIDGED: &str = r#"
+config.cluster-node-timeout = 3000
+cluster.version = "redis-7.4"
+cluster.masters = 3
+cluster.replicas-per-master = 1
+cluster.formed = true
+cluster.names = "redis-{1..6}"
+cluster.addresses = "172.20.0.{1..6}:6379"
+"#;
 
-        let restarted = [command, &["wait 2s", "start redis-1"]].concat();
-        sim("run a.toml", &header, &restarted).assert(0, &[]).assert_lacks(POD_NOTE);
+/// A refused connection leaves no link, whereas one that gets no answer is listed as `connected`.
+fn assert_link_after(header: &str, steps: &[&str], state: &str) {
+    let check = format!("expect redis-1 sees redis-3 {state}");
+    printed(header, &[steps, &["wait 10050ms", "expect redis-3 stopped", &check]].concat());
+}
+
+#[test]
+fn the_address_of_a_stopped_container_does_not_answer() {
+    for step in [
+        "docker stop redis-3",
+        "docker kill redis-3",
+        "docker kill -s SEGV redis-3",
+        "docker compose stop redis-3",
+        "docker exec redis-3 redis-cli shutdown",
+    ] {
+        assert_link_after(BRIDGED, &[step], "connected");
     }
 }
 
 #[test]
-fn a_late_start_or_an_unawaited_exit_keeps_the_note() {
-    let shutdown = "kubectl exec redis-1 -- redis-cli shutdown";
-    let steps = [shutdown, "wait 4s", "start redis-1"];
-    sim("run a.toml", NAMED, &steps).assert(0, &[POD_NOTE, "in place of the later start"]);
+fn a_stopped_process_or_a_shared_address_refuses_connections() {
+    let exec = "docker exec redis-1 redis-cli ping";
+    assert_link_after(BRIDGED, &[exec, "stop redis-3"], "disconnected");
+    assert_link_after(BRIDGED, &[exec, "kill redis-3"], "disconnected");
+    assert_link_after(NAMED, &["docker stop redis-3"], "disconnected");
 
-    let steps = [&format!("after 100ms {shutdown}"), "wait 1s"];
-    sim("run a.toml", NAMED, &steps).assert(0, &[POD_NOTE, "in the foreground"]);
+    let one_host = BRIDGED.replace("172.20.0.{1..6}:6379", "172.20.0.1:{7000..7005}");
+    assert_link_after(&one_host, &["docker stop redis-3"], "disconnected");
 }
 
 #[test]
-fn other_exits_get_no_note() {
-    for steps in [
-        &["docker exec redis-1 redis-cli shutdown"][..],
-        &["kubectl exec redis-1 -- redis-cli shutdown wrong"],
-        &[
-            "kubectl exec redis-1 -- redis-cli shutdown",
-            "after 1s delete pod redis-1",
-            "wait 1100ms",
-        ],
-        &["kubectl exec redis-1 -- redis-cli ping", "redis-cli -h redis-1 shutdown"],
-        &["after 500ms kill redis-1", "kubectl exec redis-1 -- redis-cli debug sleep 1"],
-    ] {
-        sim("run a.toml", NAMED, steps).assert(0, &[]).assert_lacks(POD_NOTE);
+fn a_started_container_has_its_address_again() {
+    for pause in ["wait 0s", "wait 10s"] {
+        let start = ["docker stop redis-3", pause, "docker start redis-3"];
+        let checks = ["wait until cluster settles", "expect cluster is healthy"];
+        printed(BRIDGED, &[&start[..], &checks].concat());
     }
+}
+
+#[test]
+fn compose_restarts_its_services_together() {
+    let steps = |restart, check| {
+        let slow_save = "send on all config set rdb-key-save-delay 700000";
+        ["send 30 times via redis-1 set k{n} v", "wait 2s", slow_save, restart, "wait 20s", check]
+    };
+    printed(BRIDGED, &steps("docker compose restart", "expect redis-1 is master"));
+    printed(BRIDGED, &steps("docker restart redis-1 redis-2", "expect redis-1 is replica"));
+}
+
+#[test]
+fn a_signal_resumes_a_paused_container_but_not_a_stopped_process() {
+    for (pause, check) in
+        [("docker pause redis-1", "expect redis-1 stopped"), ("pause redis-1", "resume redis-1")]
+    {
+        printed(BRIDGED, &[pause, "wait 1s", "docker kill -s TERM redis-1", "wait 2s", check]);
+    }
+}
+
+#[test]
+fn pods_that_are_deleted_without_a_wait_all_move_at_once() {
+    let run = |header: &str, flag: &str, check: &str| {
+        let mut steps =
+            Vec::from_iter((1..=6).map(|pod| format!("kubectl delete pod redis-{pod} {flag}")));
+        steps.extend(["wait for pods", "wait 20s", check].map(str::to_owned));
+        printed(header, &Vec::from_iter(steps.iter().map(String::as_str)));
+    };
+    run(BRIDGED, "--wait=false", "expect not cluster is ok");
+    run(&format!("script.auto-wait = true\n{BRIDGED}"), "--wait=false", "expect not cluster is ok");
+    run(BRIDGED, "--wait=true", "expect cluster is ok");
 }
 
 const THREE_PODS: &str = r#"

@@ -10,6 +10,7 @@ mod errors;
 mod faults;
 mod imported_passwords;
 mod interrupted_cli;
+mod kubelet;
 mod laws;
 mod names;
 mod pasted;

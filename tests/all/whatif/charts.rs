@@ -159,3 +159,10 @@ fn advice_for_a_budget_mentions_the_flag_that_bypasses_it() {
     let report = report(PODS, BITNAMI, "drain worker-3 --disable-eviction");
     assert_contains(&report, &["one-at-a-time` to the fault and remove `--disable-eviction`."]);
 }
+
+#[test]
+fn a_restarted_container_loses_the_data_outside_its_volume() {
+    let values = |is_persistent| format!("redisCluster:\n  persistenceEnabled: {is_persistent}\n");
+    assert_contains(&report(PODS, &values(false), "kill cache-0"), &["ALL keys of slots 0-5460"]);
+    assert!(!report(PODS, &values(true), "kill cache-0").contains("LOST"));
+}

@@ -7,13 +7,40 @@ const PODS: &str = include_str!("../../data/whatif/pods.txt");
 
 /// Asserts that the report for a fault contains each text, regardless of line breaks.
 #[track_caller]
-fn assert_report(fault: &str, texts: &[&str]) {
+fn assert_report(fault: &str, texts: &[&str]) -> String {
     let options = "--runs 1 --rate 10 --set config.cluster-node-timeout=3000";
     let finished =
         Project::with(&[("pods.txt", PODS)]).sim(&format!("whatif pods.txt {fault} {options}"));
     let report = finished.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     for text in texts {
         assert!(report.contains(text), "no `{text}` in:\n{}{}", finished.stdout, finished.stderr);
+    }
+    report
+}
+
+#[test]
+fn a_crashed_pod_returns_empty_and_wipes_its_replica() {
+    for verb in ["kill", "segfault"] {
+        let texts = ["ALL keys of slots 0-5460", "The kubelet restarts cache-0", "restarts in 2 s"];
+        let report = assert_report(&format!("{verb} cache-0 --set config.save=\"\""), &texts);
+        assert!(!report.contains("Restart cache-0"), "{report}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_master_without_persistence_survives_its_restart() {
+    assert_report("kill each master --set config.save=\"\"", &["LOST"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_kubelet_leaves_other_faults_alone() {
+    for fault in ["kill host worker-1", "stop cache-0", "power-off cache-0", "kill cache-0 for 20s"]
+    {
+        let report = assert_report(&format!("{fault} --set config.save=\"\""), &["is promoted"]);
+        assert!(!report.contains("LOST") && !report.contains("kubelet"), "{report}");
+        assert_eq!(report.contains("not rescheduled"), !fault.contains("for"), "{report}");
     }
 }
 

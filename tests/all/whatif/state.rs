@@ -177,7 +177,7 @@ fn advice_for_kubernetes_uses_kubectl() {
     let listing = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/whatif/pods.txt");
     let cases = [
         (
-            "kill cache-0 cache-1",
+            "stop cache-0 cache-1",
             "text",
             "kubectl exec cache-3 -- redis-cli cluster failover takeover",
         ),

@@ -234,6 +234,7 @@ impl Diagnosis {
 
             // A pod's status is worth showing even if its node is known to be down.
             EvidenceKind::PodNotReady
+            | EvidenceKind::PodRestarts
             | EvidenceKind::WorkerNotReady
             | EvidenceKind::CommandRejected
             | EvidenceKind::PersistenceError

@@ -68,6 +68,7 @@ pub enum Symptom {
     EmptyMaster,
     NoReplica,
     PodNotReady,
+    PodRestarts,
     WorkerNotReady,
 }
 
@@ -123,6 +124,7 @@ pub(super) fn evidence_symptom(evidence: &Evidence, evidences: &[Evidence]) -> O
         EvidenceKind::EmptyMaster => Symptom::EmptyMaster,
         EvidenceKind::NoReplica => Symptom::NoReplica,
         EvidenceKind::PodNotReady => Symptom::PodNotReady,
+        EvidenceKind::PodRestarts => Symptom::PodRestarts,
         EvidenceKind::WorkerNotReady => Symptom::WorkerNotReady,
         EvidenceKind::DamagedEntry { flags, has_slots } => {
             // A single entry cannot show that the majority is lost.

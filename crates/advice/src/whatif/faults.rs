@@ -23,8 +23,12 @@ impl FaultTimes {
         for step in steps(plan) {
             let begins = step.after.unwrap_or(Span::ZERO);
             times.last_start = times.last_start.max(begins);
-            times.last_end =
-                times.last_end.max(begins + step.duration.unwrap_or(Span::ZERO) + length(step));
+            let downtime = if step.is_pod_crash {
+                super::kubelet::longest_delay(plan)
+            } else {
+                step.duration.unwrap_or(Span::ZERO)
+            };
+            times.last_end = times.last_end.max(begins + downtime + length(step));
         }
         times
     }

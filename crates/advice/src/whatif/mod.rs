@@ -11,6 +11,7 @@
 pub(crate) mod advice;
 pub(crate) mod faults;
 mod hints;
+pub(crate) mod kubelet;
 pub(crate) mod names;
 mod outages;
 pub(crate) mod pods;

@@ -132,6 +132,7 @@ impl WhatifQuestion<'_> {
         let head = self.scenario_header();
         let mut plan =
             sim_scenario::load_with_cluster(SETTINGS, head.as_bytes(), &set, &self.cluster, files)?;
+        plan.roster.has_pods = self.cluster.deployment.has_pods();
         plan.roster.chart = self.cluster.deployment.chart;
         plan.roster.unready_pods.clone_from(&self.cluster.deployment.unready_pods);
         Ok(plan)
@@ -166,6 +167,7 @@ impl WhatifQuestion<'_> {
             self.faults.iter().map(|text| ExtraStep { source_name: FAULT_SOURCE_NAME, text });
         script.parse(&faults.collect::<Vec<_>>());
         reject_node_counts(&script.plan)?;
+        super::kubelet::supervise_crashes(&mut script.plan);
         super::pods::start_in_background(&mut script);
 
         // Heal an open-ended partition, and give the cluster time to recover before any remedy.

@@ -128,6 +128,19 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
+    /// Makes the address of a stopped node silent until its next start, as that of a stopped
+    /// container is. Observers get no record, because the machine and its disk are unaffected.
+    pub fn withdraw_address(&mut self, node: NodeNo) {
+        if self.machines[node.index()].running.is_some() || !self.network.has_power(node) {
+            return;
+        }
+        let (tag, subject) = Fault::PowerOff(node).fingerprint_key();
+        self.begin_external(tag, subject);
+        self.activity.touch_all();
+        self.close_ports(node);
+        self.drop_connections_silently(node);
+    }
+
     /// Returns true if a node's machine is powered on.
     #[must_use]
     pub fn has_power(&self, node: NodeNo) -> bool {

@@ -203,6 +203,18 @@ impl<P: Program> World<P> {
         self.reap(node, exit, termination);
     }
 
+    /// Returns the time and the kind of a node's latest exit. A killed process has no kind.
+    #[must_use]
+    pub fn last_exit(&self, node: NodeNo) -> Option<(Time, Option<Exit>)> {
+        self.exits.get(&node).copied()
+    }
+
+    /// Returns the time at which any process has last ended.
+    #[must_use]
+    pub fn latest_exit_time(&self) -> Option<Time> {
+        self.latest_exit_time
+    }
+
     /// Removes a process and cleans up after it. `termination` determines what survives on disk.
     pub(super) fn reap(&mut self, node: NodeNo, exit: Option<Exit>, termination: Termination) {
         // Find the keys that have no other copy while the process still exists.
@@ -210,6 +222,8 @@ impl<P: Program> World<P> {
         let machine = &mut self.machines[node.index()];
         let Some(running) = machine.running.take() else { return };
         self.activity.touch_all();
+        self.exits.insert(node, (self.now, exit));
+        self.latest_exit_time = Some(self.now);
 
         // Keep the files that survive, and record the keys that do not.
         if let Some(config) = running.program.config_file() {

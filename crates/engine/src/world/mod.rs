@@ -143,6 +143,9 @@ pub struct World<P: Program = Node> {
     held_messages: HeldMessages,
     /// The crash point armed on each node.
     armed_crashes: BTreeMap<NodeNo, Armed>,
+    /// The time and the kind of each node's latest exit. `None` stands for a kill.
+    exits: BTreeMap<NodeNo, (Time, Option<sim_node::Exit>)>,
+    latest_exit_time: Option<Time>,
     slow_disks: BTreeMap<NodeNo, SlowDisk>,
     /// The saved disk snapshot of each node.
     snapshots: BTreeMap<NodeNo, Snapshot>,
@@ -225,6 +228,8 @@ impl<P: Program> World<P> {
             interceptors: Interceptors::new(),
             held_messages: HeldMessages::new(),
             armed_crashes: BTreeMap::new(),
+            exits: BTreeMap::new(),
+            latest_exit_time: None,
             disk_config,
             slow_disks: BTreeMap::new(),
             iteration: 0,

@@ -2,7 +2,8 @@
 
 use crate::halt::RunResult;
 use crate::interpreter::{
-    CliProgress, ClusterView, QueryVerdict, ReplyTimeout, ScriptState, StateAtFailure, WaitGoal,
+    CliProgress, ClusterView, ProcessExit, QueryVerdict, ReplyTimeout, ScriptState, StateAtFailure,
+    WaitGoal,
 };
 use crate::record::{RecordEvent, Sink};
 use sim_core::{Span, Time};
@@ -105,6 +106,11 @@ pub trait Backend<'p> {
 
     /// Returns the state of a node's process.
     fn status(&self, node: NodeNo) -> ProcessStatus;
+    /// Returns the end of the process of a node that is down, or `None` if it has never run. The
+    /// default suits a backend that calls `poll_processes` after each event, and has no crash points.
+    fn last_exit(&self, _node: NodeNo) -> Option<ProcessExit> {
+        Some(ProcessExit { at: self.now(), is_killed: false })
+    }
     /// Returns the current state of the nodes.
     fn view(&self) -> Box<dyn ClusterView + '_>;
     /// Returns the text of a node's file, if it exists.
@@ -160,6 +166,9 @@ pub trait Backend<'p> {
     }
     /// Starts a node as soon as its current process has exited.
     fn start_when_down(&mut self, node: NodeNo);
+    /// Makes the address of a stopped node silent until its next start. A backend whose nodes all
+    /// share a host has nothing to do.
+    fn withdraw_address(&mut self, _node: NodeNo) {}
     /// Begins a step that needs control of a node's machine: `reboot`, `restart … at` or `upgrade`.
     fn begin_machine_step(&mut self, _step: &Step, _stays_down: bool) -> RunResult {
         self.script().fail_as_invalid("unsupported step", "this step only works in the simulator")

@@ -37,7 +37,7 @@ impl dyn Backend<'_> + '_ {
         match command {
             Command::RedisCli(cli) => {
                 self.announce_cli(cli, None);
-                self.watch_pods(cli, false);
+                self.supervise(cli.hosts.supervisor);
                 self.watch_cli_failover(cli);
                 self.run_redis_cli(&self.with_password(cli))
             }

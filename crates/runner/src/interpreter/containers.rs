@@ -51,7 +51,7 @@ impl dyn Backend<'_> + '_ {
     /// Leaves out the nodes that a command of Compose would not change.
     pub(super) fn select_containers(&self, step: &PlannedStep) -> ContainerSelection {
         let Step::Process(action, nodes) = &step.step else { return ContainerSelection::Whole };
-        if !step.container_rules.is_some_and(|rules| rules.skips_unchanged) {
+        if !step.container_rules.is_some_and(|rules| rules.is_compose) {
             return ContainerSelection::Whole;
         }
         let Some(required) = RequiredState::of(*action) else { return ContainerSelection::Whole };

@@ -53,6 +53,11 @@ impl dyn Backend<'_> + '_ {
         {
             self.script_mut().timers.cancel_restart(node);
             self.script_mut().pods.add(node);
+            let now = self.now();
+            match fault {
+                Fault::Start(_) => self.supervision().record_start(node, now),
+                _ => self.supervision().release(node),
+            }
         }
         Ok(())
     }

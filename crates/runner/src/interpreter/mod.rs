@@ -28,6 +28,7 @@ pub(crate) mod reasons;
 mod replay;
 mod replies;
 mod settling;
+mod supervision;
 mod terminals;
 mod timers;
 mod truth;
@@ -52,6 +53,7 @@ pub use crate::interpreter::deadline::{CliProgress, STEP_TIMEOUT};
 pub use crate::interpreter::machines::MachineSteps;
 pub use crate::interpreter::queries::{RedirectPolicy, ReplyTimeout};
 pub use crate::interpreter::reasons::StateAtFailure;
+pub use crate::interpreter::supervision::ProcessExit;
 pub use crate::interpreter::terminals::{TerminalHost, Terminals, unread_input_hint};
 pub use crate::interpreter::variables::resolve;
 pub use crate::interpreter::view::{ClusterView, KeyValue, PeerEntry, info_field};
@@ -90,7 +92,7 @@ use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::durations::human_readable;
 use sim_scenario::plan::recording::is_recorded_session;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{Command, ProcessAction, Step};
+use sim_scenario::step::{Command, ProcessAction, Step, Supervisor};
 use sim_scenario::template::BoundValue;
 use sim_scenario::units::is_supported_date;
 use timers::TimerQueue;
@@ -360,6 +362,7 @@ impl dyn Backend<'_> + '_ {
 
     pub(crate) fn begin_script(&mut self) {
         let plan = self.plan();
+        self.supervise(plan.roster.has_pods.then_some(Supervisor::Kubelet));
         for workload in plan.workloads.iter().filter(|workload| workload.started) {
             self.start_workload(&workload.settings.name);
         }
@@ -511,7 +514,11 @@ impl dyn Backend<'_> + '_ {
                 ActionProgress::Done(note) => skip_reason = note,
                 ActionProgress::EndsAt(end) => self.advance(end)?,
                 ActionProgress::AwaitsProcesses => self.wait_for_job(step)?,
-                ActionProgress::AwaitsPods => self.wait_for_pods(Some(step))?,
+                ActionProgress::AwaitsPods => {
+                    if matches!(&step.step, Step::Pods(pods) if pods.is_awaited) {
+                        self.wait_for_pods(Some(step))?;
+                    }
+                }
             },
 
             // Waits. `skip_reason` explains why one has returned immediately.
@@ -547,6 +554,7 @@ impl dyn Backend<'_> + '_ {
     /// `after` both call this, but only the script waits for the action to complete.
     fn begin_action(&mut self, number: u64, step: &PlannedStep) -> RunResult<ActionProgress> {
         self.check_targets_are_running(step)?;
+        self.supervise(step.supervisor());
         match &step.step {
             Step::StartWorkload(name) => {
                 self.start_workload(name);

@@ -98,7 +98,6 @@ impl dyn Backend<'_> + '_ {
 
     /// Begins a step that acts on processes or machines, except for `pause`.
     pub(super) fn begin_process_step(&mut self, step: &PlannedStep) -> RunResult {
-        self.review_process_step(&step.step);
         let stays_down = step.duration.is_some();
         let mut grace_deadline = NEVER;
         let tasks = match &step.step {
@@ -108,16 +107,23 @@ impl dyn Backend<'_> + '_ {
             }
             Step::Process(ProcessAction::Restart, nodes) => {
                 self.cancel_tasks(&[Task::AwaitPorts], nodes);
+                if step.container_rules.is_some_and(|rules| rules.is_compose) {
+                    return self.restart_concurrently(step, nodes);
+                }
                 for_each_node(&[Task::Restart, Task::AwaitPorts], nodes)
             }
             Step::Process(ProcessAction::Reboot, nodes) => {
                 self.begin_machine_step(&step.step, stays_down)?;
+                for &node in nodes {
+                    self.supervision().release(node);
+                }
                 self.cancel_tasks(&[Task::StartIfDown, Task::AwaitPorts], nodes);
                 for_each_node(&[Task::AwaitMachine], nodes)
             }
             &Step::RestartAt(node, _) => {
                 self.begin_machine_step(&step.step, stays_down)?;
                 self.script_mut().pods.add(node);
+                self.supervision().release(node);
                 self.cancel_tasks(&[Task::StartIfDown, Task::AwaitPorts], &[node]);
                 let last_task = if stays_down { Task::AwaitMachine } else { Task::AwaitPorts };
                 for_each_node(&[last_task], &[node])
@@ -130,7 +136,7 @@ impl dyn Backend<'_> + '_ {
                 for_each_node(&[Task::AwaitExit], nodes)
             }
             Step::Process(action, nodes) => {
-                self.inject(&Vec::from_iter(nodes.iter().filter_map(|&node| action.fault(node))))?;
+                self.signal(step, *action, nodes)?;
                 self.cancel_tasks(&[Task::AwaitPorts], nodes);
 
                 // A paused process handles SIGTERM only when it is resumed.
@@ -152,6 +158,36 @@ impl dyn Backend<'_> + '_ {
         self.poll_processes()
     }
 
+    /// Gives each node a job of its own, so that none waits for the exit of another.
+    fn restart_concurrently(&mut self, step: &PlannedStep, nodes: &[NodeNo]) -> RunResult {
+        self.keep_last_log_lines();
+        for &node in nodes {
+            let tasks = for_each_node(&[Task::Restart, Task::AwaitPorts], &[node]);
+            self.continue_job(ProcessJob::new(step, tasks))?;
+        }
+        self.schedule_restart(step);
+        self.poll_processes()
+    }
+
+    /// Applies an action that is a single fault, such as a kill.
+    fn signal(&mut self, step: &PlannedStep, action: ProcessAction, nodes: &[NodeNo]) -> RunResult {
+        for &node in nodes {
+            let was_frozen = self.is_frozen(node);
+            self.inject(action.fault(node).as_slice())?;
+            if action == ProcessAction::Resume {
+                continue;
+            }
+            self.expect_exit(step, node);
+
+            // Docker resumes a container that it has paused, so that the signal is delivered.
+            let is_paused = self.status(node) == ProcessStatus::Paused;
+            if step.container_rules.is_some() && was_frozen && is_paused {
+                self.apply_or_fail(&Fault::Resume(node))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Starts a node on behalf of `step`, as soon as its current process has exited.
     pub(super) fn start_after_exit(&mut self, step: &PlannedStep, node: NodeNo) -> RunResult {
         let tasks = for_each_node(&[Task::AwaitExit, Task::StartIfDown], &[node]);
@@ -161,7 +197,7 @@ impl dyn Backend<'_> + '_ {
     /// Executes `redis-server`, which is no error of the script if the server exits again.
     pub(super) fn run_server(&mut self, node: NodeNo) -> RunResult {
         self.advance_until(NEVER, &mut |run| run.status(node) != ProcessStatus::Crashing)?;
-        self.launch(node)?;
+        self.start_unless_restarted(node)?;
         self.advance_until(NEVER, &mut |run| run.status(node) != ProcessStatus::Starting).map(drop)
     }
 
@@ -193,6 +229,8 @@ impl dyn Backend<'_> + '_ {
 
     /// Continues the steps that wait for a process. Call this after each event.
     pub fn poll_processes(&mut self) -> RunResult {
+        self.poll_exits();
+
         // Every job has to see an exit before one of them starts the node again.
         let mut jobs = std::mem::take(&mut self.script_mut().timers.jobs);
         for job in &mut jobs {
@@ -272,14 +310,18 @@ impl dyn Backend<'_> + '_ {
                     job.tasks.push_front((Task::StartIfDown, node));
                     job.tasks.push_front((Task::AwaitExit, node));
                 }
-                // The backend gives the reason why this fails.
-                (Task::Start, _) => self.launch(node)?,
+                (Task::Start, _) => self.start_unless_restarted(node)?,
                 (Task::AwaitPorts, ProcessStatus::Down) => {
                     let message = format!("node {} did not start", self.plan().name(node));
                     let reason = self.last_log_line(node);
                     let hint = reason.contains("Failed listening").then(|| BIND_HINT.to_owned());
                     let error = Diagnostic::new(message, self.script().span.clone(), reason);
                     return Err(Halt::Failed(Ending::Impossible, error.maybe_hint(hint)));
+                }
+                // After a move or a reboot, the backend starts the node without a call of `launch`.
+                (Task::AwaitPorts, _) if self.supervision().is_released(node) => {
+                    let now = self.now();
+                    self.supervision().record_start(node, now);
                 }
                 _ => {}
             }
@@ -305,15 +347,25 @@ impl dyn Backend<'_> + '_ {
         if status != ProcessStatus::Crashing {
             self.apply_or_fail(&Fault::Terminate(node))?;
         }
+        self.expect_exit(step, node);
         if resumes {
             self.apply_or_fail(&Fault::Resume(node))?;
         }
         Ok(grace.map_or(NEVER, |grace| self.now() + grace))
     }
 
+    /// Starts a node, unless the kubelet has been quicker. The backend rejects any other running node.
+    fn start_unless_restarted(&mut self, node: NodeNo) -> RunResult {
+        if self.status(node) != ProcessStatus::Down && self.supervision().take_restart(node) {
+            return Ok(());
+        }
+        self.launch(node)
+    }
+
     fn launch(&mut self, node: NodeNo) -> RunResult {
-        self.review_start(node);
         self.apply_or_fail(&Fault::Start(node))?;
+        let now = self.now();
+        self.supervision().record_start(node, now);
         self.script_mut().pods.add(node);
         self.script_mut().timers.cancel_restart(node);
         Ok(())

@@ -13,6 +13,7 @@ use crate::interpreter::containers::ContainerSelection;
 use crate::interpreter::patterns::RunningPatterns;
 use crate::interpreter::pods::PodReplacement;
 use crate::interpreter::processes::ProcessJob;
+use crate::interpreter::supervision::Supervision;
 use crate::interpreter::{ActionProgress, Backend, ScriptEvent, ScriptState};
 use crate::record::{Channel, Job, RecordEvent, StepDuration, StepProgress};
 use sim_core::{Span, Time};
@@ -60,6 +61,7 @@ pub(crate) struct TimerQueue {
     restarts: BTreeMap<NodeNo, FaultId>,
     pub(super) jobs: Vec<ProcessJob>,
     pub(super) patterns: RunningPatterns,
+    pub(crate) supervision: Supervision,
     /// The time from which no timer is due. Only a copy of the run has one.
     pub(crate) cutoff: Option<Time>,
 }
@@ -69,13 +71,16 @@ impl TimerQueue {
         self.queue.is_empty()
             && !self.awaits_processes()
             && self.patterns.next_change_time().is_none()
+            && self.supervision.next_due() == NEVER
     }
 
     /// Returns the time at which a step next begins, continues or ends, or `NEVER`.
     pub(super) fn next_due(&self) -> Time {
         let timer = self.queue.first_key_value().map_or(NEVER, |((at, _), _)| *at);
         let timer = self.jobs.iter().map(ProcessJob::kill_time).fold(timer, Time::min);
-        timer.min(self.patterns.next_change_time().unwrap_or(NEVER))
+        timer
+            .min(self.patterns.next_change_time().unwrap_or(NEVER))
+            .min(self.supervision.next_due())
     }
 
     /// Returns the text of a step that has yet to begin or to end. A crash point that has not fired
@@ -150,6 +155,7 @@ impl TimerQueue {
     pub(super) fn has_only_waiting_pods(&self) -> bool {
         let mut actions = self.queue.values().map(|timer| &timer.action);
         actions.all(|action| matches!(action, TimerAction::Pod(pod) if pod.is_waiting()))
+            && self.supervision.awaited_restart().is_none()
     }
 
     fn add(&mut self, at: Time, timer: Timer) {
@@ -304,6 +310,7 @@ impl dyn Backend<'_> + '_ {
             self.run_always_checks()?;
         }
         self.kill_overdue_containers()?;
+        self.run_due_reactions()?;
 
         loop {
             let now = self.now();
@@ -385,7 +392,7 @@ impl dyn Backend<'_> + '_ {
         }
         self.emit_from_timer(RecordEvent::Step(text.to_owned(), StepDuration::default()))?;
         self.announce_cli(cli, Some(text));
-        self.watch_pods(cli, true);
+        self.supervise(cli.hosts.supervisor);
         self.watch_cli_failover(cli);
         self.spawn_redis_cli(&self.with_password(cli))
     }

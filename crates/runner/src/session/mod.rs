@@ -278,6 +278,12 @@ impl<'a> LiveSession<'a> {
         self.simulation().world.status(node)
     }
 
+    /// Returns true if a node's address is silent because its container has stopped.
+    #[must_use]
+    pub fn is_stopped_container(&self, node: NodeNo) -> bool {
+        self.run.as_ref().is_some_and(|run| run.script.timers.supervision.has_lost_address(node))
+    }
+
     #[must_use]
     pub fn has_power(&self, node: NodeNo) -> bool {
         self.simulation().world.has_power(node)

@@ -2,8 +2,8 @@
 
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::{
-    Backend, CliProgress, ClusterView, MachineSteps, QueryVerdict, ReplyTimeout, ScriptEvent,
-    ScriptState, StateAtFailure, TerminalHost, Terminals, WaitGoal,
+    Backend, CliProgress, ClusterView, MachineSteps, ProcessExit, QueryVerdict, ReplyTimeout,
+    ScriptEvent, ScriptState, StateAtFailure, TerminalHost, Terminals, WaitGoal,
 };
 use crate::record::{RecordEvent, Sink};
 use crate::simulator::Runner;
@@ -124,6 +124,11 @@ impl<'a> Backend<'a> for Runner<'a> {
         self.simulation.world.status(node)
     }
 
+    fn last_exit(&self, node: NodeNo) -> Option<ProcessExit> {
+        let (at, exit) = self.simulation.world.last_exit(node)?;
+        Some(ProcessExit { at, is_killed: exit.is_none() })
+    }
+
     fn view(&self) -> Box<dyn ClusterView + '_> {
         Box::new(WorldView(&self.simulation.world))
     }
@@ -196,6 +201,10 @@ impl<'a> Backend<'a> for Runner<'a> {
 
     fn start_when_down(&mut self, node: NodeNo) {
         self.simulation.start_when_down(node);
+    }
+
+    fn withdraw_address(&mut self, node: NodeNo) {
+        self.simulation.world.withdraw_address(node);
     }
 
     fn begin_machine_step(&mut self, step: &Step, stays_down: bool) -> RunResult {

@@ -108,13 +108,14 @@ impl SuspendedRun {
         }
     }
 
-    /// Returns true if no timer or redis-cli process is pending. In that case, time can be advanced
-    /// without a `Runner`.
+    /// Returns true if no timer or redis-cli process is pending, and no exit can set a timer. In that
+    /// case, time can be advanced without a `Runner`.
     pub(super) fn is_idle(&self) -> bool {
         let Terminals { background, detached, .. } = &self.terminals;
         background.is_none()
             && detached.is_empty()
             && self.script.timers.is_empty()
+            && !self.script.timers.supervision.is_active()
             && self.script.always_checks.is_empty()
     }
 }

@@ -62,6 +62,7 @@ impl Runner<'_> {
         let detached = &self.terminals.detached;
         if detached.is_empty() {
             self.run_within_memory(batch_end)?;
+            self.poll_exits();
             self.interpreter().run_due_timers()?;
             return self.report_progress();
         }
@@ -73,12 +74,22 @@ impl Runner<'_> {
                 detached.iter().any(|terminal| !cli_processes.status(terminal.cli_id).is_alive())
             })
             .unwrap_or(false);
+        self.poll_exits();
         // Timers are due only if the batch ran to its end.
         if !has_exited {
             self.interpreter().run_due_timers()?;
         }
         self.terminal_host().show_detached()?;
         self.report_progress()
+    }
+
+    /// Reports new exits to the supervisor of the containers. The world records their times, so this
+    /// can wait for the end of a batch.
+    fn poll_exits(&mut self) {
+        let latest = self.simulation.world.latest_exit_time();
+        if latest.is_some_and(|time| self.script.timers.supervision.may_have_missed(time)) {
+            self.interpreter().poll_exits();
+        }
     }
 
     /// Advances time until `done` returns true. Returns false if `time` is reached first.
@@ -171,6 +182,7 @@ impl Runner<'_> {
 
         // A timer fires only after all events up to its time.
         let ran_event = self.simulation.step(events_until).unwrap_or(false);
+        self.poll_exits();
         let is_timer_due = !ran_event && next_timer <= end;
         if is_timer_due {
             self.interpreter().run_due_timers()?;

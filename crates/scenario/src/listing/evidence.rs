@@ -64,6 +64,8 @@ pub enum EvidenceKind {
     /// INFO shows another role or master than the listing.
     RoleDiffers,
     PodNotReady,
+    /// A ready pod has restarted several times, and recently.
+    PodRestarts,
     WorkerNotReady,
     /// An entry of CLUSTER NODES whose ID or address is redacted or damaged.
     DamagedEntry {

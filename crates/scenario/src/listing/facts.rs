@@ -110,6 +110,12 @@ pub struct Deployment {
 }
 
 impl Deployment {
+    /// Returns true if the nodes run on Kubernetes. A pod may also be the client of a managed service.
+    #[must_use]
+    pub fn has_pods(&self) -> bool {
+        self.chart.is_some() || (self.kubernetes.is_some() && self.managed.is_none())
+    }
+
     pub(super) fn namespace(&self) -> Option<&str> {
         self.kubernetes.as_ref()?.namespace.as_deref()
     }

@@ -33,6 +33,7 @@ mod origin;
 mod outage;
 mod pods;
 mod reply;
+mod restarts;
 mod session;
 mod sources;
 mod suspicion;

@@ -182,8 +182,8 @@ fn common_namespace<'t>(rows: &[Option<&'t Pod>]) -> Option<&'t str> {
     if namespaces.len() == 1 { namespaces.first().copied() } else { None }
 }
 
-/// Returns the pods and workers that are not ready, except those known to be unrelated to the
-/// cluster.
+/// Returns the pods and workers that are not ready or keep restarting, except those known to be
+/// unrelated to the cluster.
 pub(super) fn signals(
     nodes: &[ListedNode],
     deployment: &Deployment,
@@ -194,16 +194,13 @@ pub(super) fn signals(
     // Unless every node's pod is known, any pod that has not terminated may be one of them.
     let cluster_pods = Vec::from_iter(nodes.iter().filter_map(|node| node.facts.pod.as_ref()));
     let knows_all_pods = !nodes.is_empty() && cluster_pods.len() == nodes.len();
-    for pod in tables.unready_pods().filter(|pod| may_be_in_namespace(pod, deployment.namespace()))
+    for pod in tables.current_pods().filter(|pod| may_be_in_namespace(pod, deployment.namespace()))
     {
         let is_related =
             deployment.unready_pods.contains(&pod.name) || cluster_pods.contains(&&pod.name);
         let may_be_related = !knows_all_pods && !has_finished(pod);
         if is_related || may_be_related {
-            let ready = pod.ready.as_deref().unwrap_or_default();
-            let status = pod.status.as_deref().unwrap_or_default();
-            let quote = format!("{} {ready} {status}", pod.name);
-            evidences.push(Evidence::new(EvidenceKind::PodNotReady, &quote, None));
+            evidences.extend(pod_signal(pod));
         }
     }
 
@@ -218,6 +215,25 @@ pub(super) fn signals(
         }
     }
     evidences
+}
+
+fn pod_signal(pod: &Pod) -> Option<Evidence> {
+    if !pod.is_ready() {
+        let ready = pod.ready.as_deref().unwrap_or_default();
+        let status = pod.status.as_deref().unwrap_or_default();
+        let quote = format!("{} {ready} {status}", pod.name);
+        return Some(Evidence::new(EvidenceKind::PodNotReady, &quote, None));
+    }
+
+    let restarts = pod.restarts.as_ref().filter(|restarts| restarts.are_frequent())?;
+    let mut quote = format!("{}: {} restarts", pod.name, restarts.count);
+    if let Some(age) = &restarts.pod_age {
+        quote += &format!(" in {age}");
+    }
+    if let Some(last) = &restarts.last {
+        quote += &format!(", the last {last} ago");
+    }
+    Some(Evidence::new(EvidenceKind::PodRestarts, &quote, None))
 }
 
 /// Returns false if the pod is known to be in another namespace.
@@ -244,7 +260,8 @@ fn find_by_name<'t>(tables: &'t Tables, name: &str, namespace: Option<&str>) -> 
 fn unready_siblings(rows: &[Option<&Pod>], tables: &Tables) -> Vec<String> {
     let sets: Vec<_> = rows.iter().flatten().filter_map(|pod| stateful_set(pod)).collect();
     tables
-        .unready_pods()
+        .current_pods()
+        .filter(|pod| !pod.is_ready())
         .filter(|pod| stateful_set(pod).is_some_and(|set| sets.contains(&set)))
         .map(|pod| pod.name.clone())
         .collect()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::listing::lines::{TextLine, TextWord, lines};
+use crate::listing::restarts::Restarts;
 use crate::listing::{ListingError, ListingErrorKind, TextRange, host, ids};
 
 /// A row of a pod table.
@@ -14,6 +15,7 @@ pub(super) struct Pod {
     pub(super) status: Option<String>,
     /// The READY column, such as `1/2`.
     pub(super) ready: Option<String>,
+    pub(super) restarts: Option<Restarts>,
     pub(super) ip: Option<IpAddr>,
     pub(super) worker: Option<String>,
     pub(super) zone: Option<String>,
@@ -89,6 +91,16 @@ impl KubectlRow<'_> {
         host::name(cell.text)
     }
 
+    fn restarts(&self) -> Option<Restarts> {
+        let count: u32 = self.cell(&["RESTARTS"])?.parse().ok()?;
+        let last = self.line.words().into_iter().find_map(|word| word.text.strip_prefix('('));
+        Some(Restarts {
+            count: count.into(),
+            last: last.map(str::to_owned),
+            pod_age: self.cell(&["AGE"]).map(str::to_owned),
+        })
+    }
+
     fn fills_all_columns(&self) -> bool {
         self.cells.len() == self.header.columns.len()
     }
@@ -120,6 +132,7 @@ impl KubectlRow<'_> {
             namespace: self.cell(&["NAMESPACE"]).and_then(host::name),
             status: status.map(str::to_owned),
             ready: self.cell(&["READY"]).map(str::to_owned),
+            restarts: self.restarts(),
             ip: self.cell(IP).and_then(|ip| ip.parse().ok()),
             worker: self.cell(WORKER).and_then(host::name),
             zone: self.zone(),
@@ -130,7 +143,7 @@ impl KubectlRow<'_> {
 
 impl Pod {
     /// Returns false if the row shows that the pod is not running, or has an unready container.
-    fn is_ready(&self) -> bool {
+    pub(super) fn is_ready(&self) -> bool {
         let has_unready_container = self.ready.as_deref().is_some_and(|cell| {
             cell.contains("false") || cell.split_once('/').is_some_and(|(ready, all)| ready != all)
         });
@@ -163,11 +176,11 @@ impl Tables {
         Ok(remaining)
     }
 
-    /// Returns the pods that are not ready. With `--watch`, the last row of a pod is the current one.
-    pub(super) fn unready_pods(&self) -> impl Iterator<Item = &Pod> {
+    /// Returns one row for each pod. With `--watch`, the last row of a pod is the current one.
+    pub(super) fn current_pods(&self) -> impl Iterator<Item = &Pod> {
         let rows: BTreeMap<_, _> =
             self.pods.iter().map(|pod| ((&pod.namespace, &pod.name), pod)).collect();
-        rows.into_values().filter(|pod| !pod.is_ready())
+        rows.into_values()
     }
 
     pub(super) fn len(&self) -> usize {

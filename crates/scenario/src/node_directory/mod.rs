@@ -49,6 +49,8 @@ pub struct NodeDirectory {
     pub is_runbook: bool,
     /// Whether the input has only steps, so that hints cannot refer to its tables.
     pub(crate) is_steps_only: bool,
+    /// Whether the listing or a Helm chart shows that the nodes run on Kubernetes.
+    pub has_pods: bool,
     /// The options that a Helm chart gives the pods, which are the defaults of pod steps.
     pub chart: Option<PodOptions>,
     /// The pods that the pod table shows as not ready, including those that match no node.

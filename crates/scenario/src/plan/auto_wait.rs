@@ -18,7 +18,8 @@ struct AutoWaitItem {
     role: AutoWaitRole,
     /// Whether `at` sets the time of this action.
     is_scheduled: bool,
-    /// Whether the action is on the same line as the previous one.
+    /// Whether the action belongs to the previous one: it is on the same line, or is a pod step that
+    /// follows a deletion with `--wait=false`.
     continues_line: bool,
 }
 
@@ -99,13 +100,20 @@ pub fn without_waits(session: &PlannedStep) -> PlannedStep {
 
 fn actions_of(steps: &[PlannedStep]) -> Vec<AutoWaitItem> {
     let mut items = Vec::new();
+    let mut follows_unawaited_deletion = false;
     for (step, planned) in steps.iter().enumerate() {
+        let joins_deletion = follows_unawaited_deletion && matches!(planned.step, Step::Pods(_));
+        if !matches!(planned.step, Step::Note(_)) {
+            follows_unawaited_deletion =
+                matches!(&planned.step, Step::Pods(pods) if !pods.is_awaited);
+        }
+
         let first = AutoWaitItem {
             step,
             line: None,
             role: role_of(planned),
             is_scheduled: planned.at.is_some(),
-            continues_line: planned.origin == StepOrigin::SameLine,
+            continues_line: planned.origin == StepOrigin::SameLine || joins_deletion,
         };
         let Step::Command(Command::RedisCli(cli)) = &planned.step else {
             items.push(first);

@@ -169,7 +169,7 @@ fn assumed_running(plan: &Plan) -> BTreeSet<NodeNo> {
             continue;
         }
         // Compose accepts a node that is running.
-        let is_lenient = planned.container_rules.is_some_and(|rules| rules.skips_unchanged);
+        let is_lenient = planned.container_rules.is_some_and(|rules| rules.is_compose);
         for (node, usage) in mentioned_nodes(plan, index) {
             let first = first_uses.entry(node).or_insert(usage);
             if *first == FirstUse::MeetTarget && !is_lenient {

@@ -49,7 +49,7 @@ use crate::file::{Directive, NodesConfValue, ScenarioFile};
 use crate::located::Located;
 use crate::node_directory::NodeDirectory;
 use crate::source::{ByteSpan, Source};
-use crate::step::{self, Command, ContainerRules, Step};
+use crate::step::{self, Command, ContainerRules, Step, Supervisor};
 use crate::units::InvalidValue;
 use crate::warning::{Warning, WarningKind};
 use crate::words::bad_value;
@@ -245,6 +245,9 @@ pub struct PlannedStep {
     pub origin: StepOrigin,
     /// The rules of the container tool, if a process step was written as its command.
     pub container_rules: Option<ContainerRules>,
+    /// Whether the kubelet restarts the victims of this `kill` or `segfault`. Only a what-if
+    /// question sets this.
+    pub is_pod_crash: bool,
     pub context: LineContext,
     pub step: Step,
 }
@@ -293,6 +296,7 @@ impl PlannedStep {
             has_runtime_placeholders: false,
             origin: StepOrigin::OwnLine,
             container_rules: None,
+            is_pod_crash: false,
             context: LineContext::Independent,
             step,
         }
@@ -304,6 +308,15 @@ impl PlannedStep {
         let step = Step::WaitUntil(Condition::Settled, None);
         let wait = PlannedStep::new(auto_wait::WAIT.to_owned(), self.span.clone(), None, step);
         PlannedStep { round: self.round, ..wait }
+    }
+
+    /// Returns the supervisor that reacts to the exits which this process step causes.
+    #[must_use]
+    pub fn supervisor(&self) -> Option<Supervisor> {
+        if self.is_pod_crash {
+            return Some(Supervisor::Kubelet);
+        }
+        self.container_rules.map(|_| Supervisor::Docker)
     }
 
     #[must_use]

@@ -1,7 +1,9 @@
 //! The settings of Kubernetes pods, which come from a pod step or a Helm chart.
 
+mod back_off;
 mod budget;
 
+pub use back_off::BackOff;
 pub use budget::{Budget, PodCount};
 
 use sim_core::Span;

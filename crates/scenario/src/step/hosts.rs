@@ -11,6 +11,7 @@ use crate::diagnostic::{Diagnostic, Topic};
 use crate::node_directory::{DEFAULT_IP, DEFAULT_PORT, NodeDirectory};
 use crate::source::ByteSpan;
 use crate::step::RedisCli;
+use crate::step::Supervisor;
 use crate::step::arguments::cluster_command;
 use crate::words::Remarks;
 use sim_core::text::split_args;
@@ -23,8 +24,8 @@ use sim_node::clients::command::name_and_key;
 pub struct NamedHosts {
     /// The node in whose container redis-cli runs.
     pub container: Option<NodeNo>,
-    /// Whether kubectl has entered that container, which Kubernetes restarts if its server exits.
-    pub is_pod: bool,
+    /// The supervisor of the nodes, if the command shows that they are containers.
+    pub supervisor: Option<Supervisor>,
     /// The nodes whose addresses have replaced names in the arguments.
     pub(crate) servers: Vec<NodeNo>,
     /// The node that `create` or `add-node` passes to CLUSTER MEET, if the step gives its name.

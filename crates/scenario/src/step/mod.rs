@@ -69,9 +69,10 @@ pub use crate::step::kind::{Operation, StepKind};
 pub use crate::step::name::{LetValue, Selector, ShardRole, slot_or_key};
 pub use crate::step::pattern::Pattern;
 pub use crate::step::pods::{
-    Budget, PodAction, PodCount, PodOptions, PodStep, Readiness, is_kubectl_flag, split_pod_name,
+    BackOff, Budget, PodAction, PodCount, PodOptions, PodStep, Readiness, is_kubectl_flag,
+    split_pod_name,
 };
-pub use crate::step::process::{ContainerRules, ProcessAction};
+pub use crate::step::process::{ContainerRules, ProcessAction, Supervisor};
 pub(crate) use crate::step::sequence::LineSplitter;
 pub use crate::step::sequence::Sequence;
 pub use crate::step::text::{Renaming, UnwritableStep, quote_word, schedule_lines};

@@ -30,6 +30,13 @@ pub enum ProcessAction {
     Reboot,
 }
 
+/// The program that reacts when the server in a container exits. The kubelet takes precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Supervisor {
+    Docker,
+    Kubelet,
+}
+
 /// The ways in which a command of Docker or Compose differs from the process step that it stands for.
 /// With these rules, a pause freezes the whole container, and not only the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,14 +45,14 @@ pub struct ContainerRules {
     /// The time from SIGTERM to SIGKILL in `stop` and `restart`, which also resume a paused
     /// container. It is `None` for other commands, and `Span(u64::MAX)` for `-t -1`.
     pub grace: Option<Span>,
-    /// Whether the command leaves out the nodes that it would not change, as Compose does.
-    pub skips_unchanged: bool,
+    /// Compose leaves out the nodes that it would not change, and restarts the others concurrently.
+    pub is_compose: bool,
 }
 
 impl ContainerRules {
     /// Returns the command that has these rules, without its operands.
     pub(crate) fn command(self, action: ProcessAction) -> String {
-        let tool = if self.skips_unchanged { "docker compose" } else { "docker" };
+        let tool = if self.is_compose { "docker compose" } else { "docker" };
         let subcommand = match action {
             ProcessAction::Start => "start",
             ProcessAction::Restart => "restart",

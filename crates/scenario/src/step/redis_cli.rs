@@ -9,6 +9,7 @@ use crate::pasted::programs::ContainerTool;
 use crate::pasted::{Launcher, PastedInvocation};
 use crate::query::not_modelled_error;
 use crate::source::ByteSpan;
+use crate::step::Supervisor;
 use crate::step::arguments::{cluster_command, find_called_command, find_command, find_value};
 use crate::step::command::cannot_pipe_error;
 use crate::step::{CliRunMode, RedisCli, hosts};
@@ -37,8 +38,10 @@ pub(super) fn resolve(
     let mut words = launcher.map_or_else(Vec::new, |launcher| environment(launcher, &texts));
     words.extend(texts);
     let mut hosts = hosts::resolve(&mut words, container, &invocation.span, directory, remarks)?;
-    hosts.is_pod =
-        container.is_some() && launcher.is_some_and(|it| it.tool == ContainerTool::Kubectl);
+    hosts.supervisor = match launcher {
+        Some(launcher) if launcher.tool == ContainerTool::Kubectl => Some(Supervisor::Kubelet),
+        _ => container.map(|_| Supervisor::Docker),
+    };
 
     // Options have only been added at the front.
     for (argument, resolved) in arguments.iter_mut().rev().zip(words.iter().rev()) {

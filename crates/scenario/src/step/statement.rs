@@ -187,13 +187,14 @@ fn read_command(
 }
 
 fn rules_of(lifecycle: &LifecycleCommand) -> Option<ContainerRules> {
-    let skips_unchanged = lifecycle.tool == ContainerTool::Compose;
+    let is_compose = lifecycle.tool == ContainerTool::Compose;
     let has_rules = match lifecycle.action {
         LifecycleAction::Logs => false,
         LifecycleAction::Pause => !lifecycle.is_signal,
-        _ => skips_unchanged || lifecycle.grace.is_some(),
+        LifecycleAction::Stop | LifecycleAction::Kill | LifecycleAction::Segfault => true,
+        _ => is_compose || lifecycle.grace.is_some(),
     };
-    has_rules.then_some(ContainerRules { grace: lifecycle.grace, skips_unchanged })
+    has_rules.then_some(ContainerRules { grace: lifecycle.grace, is_compose })
 }
 
 /// Returns the step for a command such as `docker stop`, and the duration after its `for`.

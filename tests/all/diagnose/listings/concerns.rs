@@ -214,6 +214,18 @@ fn only_the_pods_and_workers_of_the_cluster_must_be_ready() {
     for (from, to, kind) in changes {
         assert_concerns(&[HEALTHY, &tables.replace(from, to)], &[kind]);
     }
+
+    let with_restarts = |cells: &str| {
+        tables.replace("cache-2 1/1 Running 0 2d", &format!("cache-2 1/1 Running {cells}"))
+    };
+    for cells in ["41 (2m ago) 13h", "3 (59m10s ago) 1y20d", "41 (3h5m ago) 2d", "41 13h"] {
+        assert_concerns(&[HEALTHY, &with_restarts(cells)], &["pod-restarts"]);
+    }
+    for cells in ["2 (2m ago) 13h", "41 (5d ago) 6d", "5 (3h ago) 40d", "41 200d", "9 (é ago) 9"] {
+        assert_concerns(&[HEALTHY, &with_restarts(cells)], &[]);
+    }
+    let other_pod = tables.replace("web-0 0/1 Pending 0", "web-0 1/1 Running 41 (2m ago)");
+    assert_concerns(&[HEALTHY, &other_pod], &[]);
 }
 
 #[test]

@@ -186,6 +186,7 @@ fn explain(kind: &EvidenceKind) -> (&'static str, String) {
         EvidenceKind::NotInSync => symptoms::explain(Symptom::NotInSync),
         EvidenceKind::UnexpectedErrors => symptoms::explain(Symptom::UnexpectedErrors),
         EvidenceKind::PodNotReady => symptoms::explain(Symptom::PodNotReady),
+        EvidenceKind::PodRestarts => symptoms::explain(Symptom::PodRestarts),
         EvidenceKind::WorkerNotReady => symptoms::explain(Symptom::WorkerNotReady),
         _ => ("not-understood", "These warnings or errors were not understood."),
     };

@@ -238,6 +238,13 @@ pub(super) fn explain(symptom: Symptom) -> (&'static str, &'static str) {
         Symptom::PodNotReady => {
             ("pod-not-ready", "A pod is not ready. See `kubectl describe pod`, and pass its log.")
         }
+        Symptom::PodRestarts => (
+            "pod-restarts",
+            "A container of a pod keeps restarting, and the kubelet can delay its next restart by up \
+             to 5 minutes. A master that returns before a failover loses the writes that it has \
+             not saved, and so do its replicas. `kubectl describe pod` shows the last reason, such \
+             as OOMKilled or a failed liveness probe, and `kubectl logs --previous` has the log.",
+        ),
         Symptom::WorkerNotReady => {
             ("worker-not-ready", "A Kubernetes worker is not ready. See `kubectl describe node`.")
         }

@@ -22,9 +22,7 @@ pub(super) fn for_case(prediction: &Prediction) -> Vec<String> {
     assumed.extend(start::link_assumptions(prediction));
     assumed.extend(fault_assumptions(prediction));
     assumed.extend(pods::assumptions(plan));
-    if replaces_pods || plan.roster.chart.is_some() {
-        assumed.push("Kubernetes restarts no failed container".to_owned());
-    }
+    assumed.extend(pods::kubelet_assumptions(prediction));
 
     let absent = names(plan, &plan.absent());
     if !absent.is_empty() {

@@ -8,13 +8,13 @@ use crate::report::whatif::{WhatifCaseResult, WhatifReport};
 use crate::report::words::join_names;
 use crate::trial::TrialRun;
 use crate::whatif::pods::{self, PodSetting};
-use crate::whatif::{Prediction, names};
+use crate::whatif::{Prediction, kubelet, names};
 use sim_analysis::trace::format::capitalize;
 use sim_core::Span;
 use sim_engine::NodeNo;
 use sim_runner::PodChange;
 use sim_scenario::plan::Plan;
-use sim_scenario::step::{PodAction, PodOptions, PodStep, Readiness};
+use sim_scenario::step::{BackOff, PodAction, PodOptions, PodStep, Readiness};
 use sim_scenario::units::plural;
 
 impl WhatifReport<'_> {
@@ -24,8 +24,9 @@ impl WhatifReport<'_> {
         self.write_pod_events("Hook", |change| change == PodChange::HookFailed, out)?;
         self.write_pod_events("Killed", |change| change == PodChange::Killed, out)?;
 
-        let causes: Vec<String> =
-            pods::steps(&self.prediction.plan).flat_map(|step| self.pod_causes(step)).collect();
+        let plan = &self.prediction.plan;
+        let mut causes = Vec::from_iter(describe_restarts(plan));
+        causes.extend(pods::steps(plan).flat_map(|step| self.pod_causes(step)));
         if causes.is_empty() { Ok(()) } else { write_labelled(out, "Pods", &causes.join(" ")) }
     }
 
@@ -138,6 +139,46 @@ impl WhatifReport<'_> {
         );
         write_labelled(out, "Spec", &text)
     }
+}
+
+/// Returns a sentence about the crashed pods that the kubelet restarts, if there are any.
+fn describe_restarts(plan: &Plan) -> Option<String> {
+    let restarted = kubelet::restarted_nodes(plan);
+    if restarted.is_empty() {
+        return None;
+    }
+    let names: Vec<String> = restarted.keys().map(|&node| pod_name(plan, node)).collect();
+    Some(format!(
+        "The kubelet restarts {}. To simulate a longer crash, add a duration such as `for 5m`.",
+        join_names(&names)
+    ))
+}
+
+/// Returns the assumptions about the containers, if the nodes are pods.
+pub(super) fn kubelet_assumptions(prediction: &Prediction) -> Vec<String> {
+    let plan = &prediction.plan;
+    if !kubelet::has_pods(plan) {
+        return Vec::new();
+    }
+
+    let mut assumed = Vec::new();
+    let restarted = kubelet::restarted_nodes(plan);
+    if !restarted.is_empty() {
+        let loses_data = plan.roster.chart.is_some_and(|pods| !pods.keeps_data);
+        let files = if loses_data { "nodes.conf" } else { "files" };
+        let delay = approx_duration(BackOff::default().delay());
+        assumed
+            .push(format!("a crashed container restarts in {delay} with its address and {files}"));
+    }
+    if restarted.values().any(|back_off| back_off.is_active()) {
+        assumed.push("the kubelet's default back-off".to_owned());
+    }
+    let (_, stopped) = prediction.paused_and_stopped();
+    if prediction.stops_processes && !stopped.is_empty() {
+        assumed.push("the stopped pods are not rescheduled or restarted".to_owned());
+    }
+    assumed.push("no liveness probe".to_owned());
+    assumed
 }
 
 /// Returns a sentence for each master with slots that is deleted along with all of its replicas.

@@ -7,6 +7,7 @@ use crate::trace::{EventKind, Trace, TraceEvent};
 use sim_core::{NodeIx, Span};
 use sim_engine::{Delay, Fault, IdMap, NodeNo, View};
 use sim_node::{AdminCommand, NodeRole, Notice};
+use sim_runner::PodChange;
 
 /// A lookup key for the most recent event of a given kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,6 +16,7 @@ pub(super) enum Fact {
     ProcessDown(NodeNo),
     /// The process started or was resumed.
     StartedOrResumed(NodeNo),
+    KubeletRestart(NodeNo),
     /// The process was killed or signalled to stop.
     Killed(NodeNo),
     /// A crash point was armed.
@@ -147,9 +149,11 @@ impl LatestFacts {
 
 fn facts(trace: &Trace<'_>, view: &View, event: &TraceEvent) -> Vec<Fact> {
     match event.kind {
-        EventKind::Input(_) | EventKind::CommandRejected(..) | EventKind::Observed(..) => {
-            Vec::new()
-        }
+        EventKind::Input(ref input) => match input.pod_event {
+            Some((node, PodChange::Restarted)) => vec![Fact::KubeletRestart(node)],
+            _ => Vec::new(),
+        },
+        EventKind::CommandRejected(..) | EventKind::Observed(..) => Vec::new(),
         EventKind::Fault(ref fault) => fault_facts(fault),
         EventKind::Started(node, _) => vec![Fact::StartedOrResumed(node)],
         EventKind::StaleAddresses { node, ref peers, .. } => {

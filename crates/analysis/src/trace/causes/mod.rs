@@ -182,10 +182,12 @@ impl CauseTracer<'_> {
             return vec![command];
         }
         match event.kind {
-            EventKind::Input(_)
-            | EventKind::Fault(_)
-            | EventKind::Started(..)
-            | EventKind::Observed(..) => Vec::new(),
+            EventKind::Input(_) | EventKind::Fault(_) | EventKind::Observed(..) => Vec::new(),
+            EventKind::Started(node, _) => {
+                let restart = self.facts.last(Fact::KubeletRestart(node));
+                let previous_start = self.facts.last(Fact::StartedOrResumed(node));
+                Vec::from_iter(restart.filter(|_| restart > previous_start))
+            }
             EventKind::CommandRejected(node, _, ref error) => match error.split(' ').next() {
                 Some("CLUSTERDOWN") => self.facts.latest_of([
                     Fact::StateChanged(node),

@@ -19,7 +19,7 @@ use sim_engine::{Fault, NEVER, NodeNo, ProcessStatus};
 use sim_scenario::argv;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{
-    PodAction, PodOptions, PodStep, ProcessAction, Readiness, RedisCli, Step,
+    PodAction, PodOptions, PodStep, ProcessAction, Readiness, RedisCli, Step, Supervisor,
 };
 use sim_scenario::units::plural;
 
@@ -107,6 +107,7 @@ impl dyn Backend<'_> + '_ {
         pods: &PodStep,
     ) -> RunResult<ActionProgress> {
         self.script_mut().begin_output(OutputSource::Text);
+        self.supervise(Some(Supervisor::Kubelet));
 
         // A deletion that names its pods implies that they exist.
         let mut nodes = pods.nodes.clone();
@@ -336,7 +337,7 @@ impl dyn Backend<'_> + '_ {
     /// Starts the grace period, with the preStop hook or else with SIGTERM.
     fn delete_pod(&mut self, pod: &mut PodReplacement, options: &PodOptions) -> RunResult {
         self.report_pod(pod.node, PodChange::Deleted, "is deleted")?;
-        self.review_replacement(pod.node);
+        self.supervision().release(pod.node);
         pod.deadline = self.now() + options.grace;
 
         let has_hook = options.fails_over && options.grace > Span::ZERO;
@@ -490,11 +491,13 @@ impl dyn Backend<'_> + '_ {
         self.set_load_time(node, options.loading);
         let _ = self.apply(&Fault::Start(node));
         self.script_mut().timers.cancel_restart(node);
+        let now = self.now();
+        self.supervision().record_new_pod(node, now);
         let text = format!("starts at {}{volume_note}", self.view().address(node));
         self.report_pod(node, PodChange::Started, &text)
     }
 
-    fn erase_dataset(&mut self, node: NodeNo) {
+    pub(super) fn erase_dataset(&mut self, node: NodeNo) {
         let nodes_conf = self.read_nodes_conf(node);
         let _ = self.apply(&Fault::LoseDisk(node));
         if let Some(text) = nodes_conf {
@@ -587,7 +590,7 @@ impl dyn Backend<'_> + '_ {
         self.emit_from_timer(RecordEvent::Pod(PodEvent { node, change, text }))
     }
 
-    fn pod_name(&self, node: NodeNo) -> String {
+    pub(super) fn pod_name(&self, node: NodeNo) -> String {
         let directory = &self.plan().roster;
         directory.pod(node).map_or_else(|| directory.name(node), str::to_owned)
     }

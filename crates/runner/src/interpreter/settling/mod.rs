@@ -60,6 +60,8 @@ pub(crate) struct SettleDetector {
 enum Activity {
     /// The step with this text is delayed, or its fault has yet to end.
     Step(String),
+    /// The kubelet is about to restart this node.
+    Restart(NodeNo),
     Process(NodeNo, ProcessStatus),
     Sync(NodeNo),
     Loading(NodeNo),
@@ -151,6 +153,7 @@ impl SettleDetector {
         now: Time,
     ) -> Option<Activity> {
         let mut ongoing = script.timers.pending_step().map(|text| Activity::Step(text.to_owned()));
+        ongoing = ongoing.or(script.timers.supervision.awaited_restart().map(Activity::Restart));
         for (node, busy_since) in plan.roster.all().zip(&mut self.busy_since) {
             let status = view.status(node);
             if matches!(status, ProcessStatus::Down | ProcessStatus::Paused) {
@@ -199,6 +202,9 @@ impl SettleDetector {
 
         let what = match activity {
             Activity::Step(text) => format!("`{text}` is not over"),
+            Activity::Restart(node) => {
+                format!("the kubelet is about to restart {}", plan.name(*node))
+            }
             Activity::Process(node, status) => {
                 format!("{} is {}", plan.name(*node), status_name(*status))
             }

@@ -6,7 +6,6 @@ mod fragments;
 mod known_differences;
 mod negations;
 mod notes;
-mod pod_exits;
 mod stale_roles;
 mod undetected;
 
@@ -17,7 +16,6 @@ pub(super) use failed_commands::CommandOrigin;
 use failed_commands::FailedCommandWarning;
 pub(crate) use notes::RunNote;
 use notes::RunNotes;
-use pod_exits::PodExits;
 use sim_core::Time;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -117,7 +115,6 @@ pub(super) struct Warnings {
     last_action: LastAction,
     reviewed_differences: usize,
     notes: RunNotes,
-    pod_exits: PodExits,
 }
 
 impl Warnings {
@@ -180,7 +177,6 @@ impl dyn Backend<'_> + '_ {
         if !self.script().warnings.is_enabled {
             return;
         }
-        self.review_pod_exits();
         self.review_listings(step);
         if let Some(action) = LastAction::of(step, self.now()) {
             self.script_mut().warnings.last_action = action;

@@ -46,10 +46,7 @@ impl ScriptState {
             failures.map(|failure| (failure.span.start, failure.describe(""))).collect();
         notes.extend(timing_notes);
 
-        let mut notes: BTreeSet<(usize, String)> = notes.into_iter().chain(input_notes).collect();
-        for RunNote { span, text } in self.warnings.pod_exits.notes(plan) {
-            notes.insert((span.start, text));
-        }
+        let notes: BTreeSet<(usize, String)> = notes.into_iter().chain(input_notes).collect();
         for (offset, text) in notes {
             let place = plan.source.location(offset);
             reported.push(format!("{}:{}: {text}", place.name, place.line));

@@ -50,6 +50,7 @@ impl Builder<'_, '_> {
             numbers.insert(node.id, number);
         }
         self.add_short_names(&listing.nodes, &numbers);
+        self.roster.has_pods = listing.deployment.has_pods();
 
         // `zone-hosts` takes precedence over the zones in the listing.
         let in_zone_hosts = match &cluster.zone_hosts {

@@ -328,7 +328,7 @@ impl<'a> ScriptCheck<'a> {
         if !may_fail {
             self.check_immediate(step);
         }
-        if may_fail || step.duration.is_some() {
+        if may_fail || step.duration.is_some() || step.is_pod_crash {
             self.mark_unknown(step);
         }
     }
@@ -489,8 +489,8 @@ impl<'a> ScriptCheck<'a> {
 
         let obstacle = invalid_action_reason(action, status);
         // Compose leaves such a node alone, and may do so with one whose status is unknown.
-        let skips_unchanged = step.container_rules.is_some_and(|rules| rules.skips_unchanged);
-        if skips_unchanged && (obstacle.is_some() || *status == KnownStatus::Unknown) {
+        let is_compose = step.container_rules.is_some_and(|rules| rules.is_compose);
+        if is_compose && (obstacle.is_some() || *status == KnownStatus::Unknown) {
             return;
         }
 

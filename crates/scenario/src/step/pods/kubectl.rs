@@ -35,6 +35,7 @@ fn is_on(flag: &Flag<'_>) -> Result<bool, Diagnostic> {
 #[derive(Default)]
 pub(super) struct PodFlags {
     pub(super) selects_all: bool,
+    pub(super) returns_at_once: bool,
     grace: Option<Span>,
     timeout: Span,
     is_forced: bool,
@@ -78,6 +79,7 @@ impl PodFlags {
             "--now" if is_on(flag)? => self.grace = Some(Span::secs(1)),
             "--force" => self.is_forced = is_on(flag)?,
             "--all" if action == PodAction::Delete => self.selects_all = is_on(flag)?,
+            "--wait" if action == PodAction::Delete => self.returns_at_once = !is_on(flag)?,
             "--disable-eviction" if action == PodAction::Drain => {
                 self.skips_eviction = is_on(flag)?;
             }

@@ -2,7 +2,7 @@
 
 mod kubectl;
 
-pub use crate::pod_options::{Budget, PodCount, PodOptions, Readiness};
+pub use crate::pod_options::{BackOff, Budget, PodCount, PodOptions, Readiness};
 use kubectl::PodFlags;
 pub use kubectl::is_kubectl_flag;
 
@@ -22,6 +22,8 @@ pub struct PodStep {
     /// The pods, in the order in which they are deleted.
     pub nodes: Vec<NodeNo>,
     pub options: PodOptions,
+    /// False for `delete --wait=false`, after which the script continues at once.
+    pub is_awaited: bool,
 }
 
 /// The command that replaces the pods.
@@ -80,7 +82,8 @@ impl PodStep {
             PodAction::Drain => "drain",
             PodAction::RollingRestart => "rolling restart",
         };
-        format!("{verb} {targets}{}", self.options.words(&self.action.defaults()))
+        let wait = if self.is_awaited { "" } else { " --wait=false" };
+        format!("{verb} {targets}{}{wait}", self.options.words(&self.action.defaults()))
     }
 }
 
@@ -147,7 +150,7 @@ fn parse(
     } else {
         targets.into_iter().map(|(node, _)| node).collect()
     };
-    Ok(Step::Pods(PodStep { action, nodes, options }))
+    Ok(Step::Pods(PodStep { action, nodes, options, is_awaited: !flags.returns_at_once }))
 }
 
 /// Parses a pod, worker or StatefulSet, and returns its nodes. `word` is the cursor's next word.

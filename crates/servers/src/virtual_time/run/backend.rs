@@ -177,6 +177,10 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         Ok(())
     }
 
+    fn withdraw_address(&mut self, node: NodeNo) {
+        self.net.nodes.withdraw_address(node);
+    }
+
     fn is_shutting_down(&self, node: NodeNo) -> bool {
         self.actions.is_shutting_down(node)
     }

@@ -172,6 +172,16 @@ impl RealNodes {
         self.with_cluster(|cluster| cluster.status(node)) != MachineStatus::PoweredOff
     }
 
+    /// Like `World::withdraw_address`.
+    pub(super) fn withdraw_address(&mut self, node: NodeNo) {
+        match self.cluster().power_off_cleanly(node) {
+            Ok(()) => self.note_fault(),
+            // The machine is off already.
+            Err(LockstepError::Fault(_)) => {}
+            Err(error) => self.store_error(error),
+        }
+    }
+
     /// Returns the node that has an address. A node that is down may share it with a running one.
     pub(super) fn node_at(&self, address: SocketAddr) -> Option<NodeNo> {
         let nodes = self.all().filter(|&node| self.address(node) == address);

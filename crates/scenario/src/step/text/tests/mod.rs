@@ -172,7 +172,12 @@ fn pod_step() -> impl Strategy<Value = crate::step::PodStep> {
                 probe_period,
                 min_ready,
             };
-            PodStep { action, nodes, options }
+            PodStep {
+                action,
+                nodes,
+                options,
+                is_awaited: action != PodAction::Delete || bits % 3 != 0,
+            }
         },
     )
 }
