@@ -242,10 +242,7 @@ function lossPanel({ why, account, moves }) {
 
 const refusedPanel = ({ mistakes }) => ({
   body: [problemParagraph("The attempt could not be checked."), paragraph(challengeError(mistakes[0]))],
-  actions: [
-    button("Check again", () => enqueue(() => challenge && showAttempt(TEXT.value, now)), { class: "primary" }),
-    restartChallengeButton("Start over"),
-  ],
+  actions: [restartChallengeButton("Start over")],
 });
 
 const shareScore = (link) =>

@@ -249,10 +249,10 @@ test("a failed request is an error with a retry, and not a verdict", async (t) =
   const page = await open(t, "1.one-kill");
   await page.route("**/engine?*", (route) => route.fulfill({ body: "a truncated reply" }));
   await page.evaluate(() => skip(100));
-  await panel(page).getByText("The attempt could not be checked.").waitFor();
+  await page.locator("#failure").getByText("The request failed").waitFor();
   assert.equal(await verdict(page).count(), 0);
   await page.unroute("**/engine?*");
-  await press(panel(page), "Check again");
+  await press(page.locator("#failure"), "Retry");
   await panel(page).getByText("Not yet: You have not killed any node yet.").waitFor();
 });
 
