@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { createHash } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +10,7 @@ import { after, test } from "node:test";
 import { pathToFileURL } from "node:url";
 
 import { browser } from "./browser.mjs";
-import { IS_EXTENDED } from "./size.mjs";
+import { IS_EXTENDED, everyNth } from "./size.mjs";
 
 const { SIM } = process.env;
 const directory = mkdtempSync(join(tmpdir(), "sim-truth-"));
@@ -123,14 +122,16 @@ test("captions agree with the logs and the timeline in the built-in scenarios", 
   const page = await browser.newPage();
   // Skip the scenario that simulates 24 hours of partitions, because it takes several minutes.
   const names = (await sim("examples")).match(/^@\S+/gm).filter((name) => name !== "@antirez_partitions");
-  // The sample depends on each name alone, so that a new scenario does not replace the others.
-  const sample = names.filter((name) => IS_EXTENDED || createHash("sha1").update(name).digest()[0] % 5 === 0);
+  const sample = [...new Set(["@node_down", ...everyNth(5, names)])];
   let facts = 0;
   for (const name of sample) {
     const [captions, lines] = await Promise.all([read(page, name), sim("timeline", name, "--format", "json")]);
     const turns = lines.split("\n").filter(Boolean).map((line) => JSON.parse(line));
-    facts += compare(name, captions, actionsIn(turns.filter(({ type }) => type === "turn")));
+    const compared = compare(name, captions, actionsIn(turns.filter(({ type }) => type === "turn")));
+    assert.ok(name !== "@node_down" || compared > 0, "nothing was compared");
+    facts += compared;
   }
   t.diagnostic(`${facts} facts of ${sample.length} scenarios`);
-  assert.ok(names.length > 100 && facts / sample.length > 450 / names.length, `${facts} facts of ${sample.length} scenarios`);
+  // Most scenarios have no failure, so the count of a sample says little.
+  assert.ok(names.length > 100 && (!IS_EXTENDED || facts > 450), `${facts} facts of ${sample.length} scenarios`);
 });
