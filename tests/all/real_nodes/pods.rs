@@ -1,8 +1,7 @@
 //! Pod steps have the same outcome on real servers as in the model.
 
 use crate::real_nodes::run::{scenario, with_fake_server, with_real_servers};
-use crate::real_nodes::servers;
-use crate::support::process::clean_command;
+use crate::real_nodes::{model_of, servers};
 use crate::support::size::extended;
 
 const TABLES: &str = "[config]\ncluster-node-timeout = 3000\nappendonly = 'yes'\n\
@@ -56,19 +55,16 @@ fn pod_events(transcript: &str) -> Vec<&str> {
 fn pod_steps_end_as_in_the_model() {
     let (project, links) = with_real_servers("");
     for (turn, (link, server)) in links.iter().zip(servers()).enumerate() {
-        let line = clean_command(server).arg("--version").output().unwrap().stdout;
-        let line = String::from_utf8(line).unwrap();
-        let number = line.split(' ').find_map(|word| word.strip_prefix("v=")).unwrap();
-        let product = if line.starts_with("Valkey") { "valkey" } else { "redis" };
+        let version = model_of(&server);
         // In a plain run the servers take turns, so each script runs once.
         for script in SCRIPTS.into_iter().skip(extended(turn, 0)).step_by(extended(links.len(), 1))
         {
             let steps = [&["send on 7000 set hello world", "wait 2s"], script].concat();
             project.write("a.toml", &scenario(TABLES, &steps));
             let real = project.sim(&format!("run a.toml --server {link}"));
-            let model = project.sim(&format!("run a.toml --as {product}-{number}"));
+            let model = project.sim(&format!("run a.toml --as {version}"));
             let events = pod_events(&model.assert(0, &["is deleted"]).stdout);
-            assert_eq!(pod_events(&real.assert(0, &[]).stdout), events, "{line}{script:?}");
+            assert_eq!(pod_events(&real.assert(0, &[]).stdout), events, "{version} {script:?}");
         }
     }
 }
