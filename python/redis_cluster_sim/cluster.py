@@ -18,6 +18,11 @@ _KEEPER = ["sh", "-c", "printf '%s\\n' " + " ".join(f'"${name}"' for name in _VA
 # The start of the note about a failure that is not an error reply.
 _FAILED_STEP = "note: the step `"
 
+# The start of the note about a known difference from real servers.
+_DIFFERENCE = "note: The model can differ "
+
+_TEST_NOTES = (_FAILED_STEP, _DIFFERENCE)
+
 # The start of the error with which `sim serve` refuses to move a scenario that names ports.
 _NAMES_PORTS = "`--port` cannot be combined with"
 
@@ -118,7 +123,7 @@ class Cluster:
         return Address(host.strip("[]"), int(port))
 
     def take_failed_steps(self) -> "list[str]":
-        """Returns the notes about the steps that have failed without a `StepError` since the last call."""
+        """Returns the new notes about steps that have failed without a `StepError`, and about known differences."""
         if self._errors.closed:
             return []
         # `sim serve` shares the file's position, so it must not move.
@@ -126,7 +131,7 @@ class Cluster:
         unread = os.pread(descriptor, os.fstat(descriptor).st_size - self._noted_bytes, self._noted_bytes)
         whole_lines = unread[: unread.rfind(b"\n") + 1]
         self._noted_bytes += len(whole_lines)
-        return [line for line in whole_lines.decode(errors="replace").splitlines() if line.startswith(_FAILED_STEP)]
+        return [line for line in whole_lines.decode(errors="replace").splitlines() if line.startswith(_TEST_NOTES)]
 
     def close(self):
         """Stops the cluster, and returns its warnings and errors, such as the list of unmodelled requests."""
@@ -142,7 +147,7 @@ class Cluster:
             self._unlock()
             self._errors.seek(0)
             lines = self._errors.read().decode(errors="replace").splitlines()
-        return "\n".join(line for line in lines if not line.startswith(("ready: ", "TLS: ", _FAILED_STEP)))
+        return "\n".join(line for line in lines if not line.startswith(("ready: ", "TLS: ", *_TEST_NOTES)))
 
     def __enter__(self):
         return self

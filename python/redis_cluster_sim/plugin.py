@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from . import Cluster, StartError, StepError
+from .cluster import _DIFFERENCE
 
 _TIMELINE_LINES = 200
 # The options of `sim serve` that take no value, so that the scenario may follow them.
@@ -133,10 +134,13 @@ def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None
     """
     reports = [report for group in terminalreporter.stats.values() for report in group]
     notes = [(report.nodeid, note) for report in reports for note in getattr(report, "sim_notes", [])]
-    if notes:
-        terminalreporter.section("sim: failed steps", yellow=True)
-    for test, note in sorted(notes, key=lambda entry: entry[0]):
-        terminalreporter.line(f"{test}: {note}")
+    differences = [entry for entry in notes if entry[1].startswith(_DIFFERENCE)]
+    failures = [entry for entry in notes if entry not in differences]
+    for title, entries in [("sim: failed steps", failures), ("sim: known differences", differences)]:
+        if entries:
+            terminalreporter.section(title, yellow=True)
+        for test, note in sorted(entries, key=lambda entry: entry[0]):
+            terminalreporter.line(f"{test}: {note}")
 
 
 def _recording(cluster):

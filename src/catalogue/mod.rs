@@ -67,12 +67,6 @@ impl CatalogueFinding {
         self.cause
     }
 
-    /// Returns false if only real servers can show the symptom.
-    #[must_use]
-    pub fn is_modelled(&self) -> bool {
-        self.details.is_modelled()
-    }
-
     /// Returns the scenario that demonstrates the finding.
     ///
     /// # Panics

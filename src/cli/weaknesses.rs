@@ -129,26 +129,16 @@ impl ProbeTarget {
 
         let outcomes = (seeds.first().0..=seeds.last().0)
             .into_par_iter()
-            .map(|seed| self.run(finding, &plan, Seed(seed)))
+            .map(|seed| self.run(&plan, Seed(seed)))
             .collect::<CliResult<_>>()?;
         let name = finding.name.clone();
         Ok(Measurement::new(name, self.title.clone(), probe.digest(), seeds, outcomes))
     }
 
-    fn run(
-        &self,
-        finding: &CatalogueFinding,
-        plan: &Plan,
-        seed: Seed,
-    ) -> CliResult<ReproductionOutcome> {
+    fn run(&self, plan: &Plan, seed: Seed) -> CliResult<ReproductionOutcome> {
         if let Some(servers) = &self.servers {
             return ReproductionOutcome::run_on_servers(plan, servers, seed)
                 .map_err(|error| run_error(plan, error));
-        }
-        if !finding.is_modelled() {
-            return Ok(ReproductionOutcome::NotRun(
-                "only real servers can show this symptom".to_owned(),
-            ));
         }
         Ok(ReproductionOutcome::run_on_model(plan, seed))
     }

@@ -40,7 +40,7 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     let WhyResult { trace, question, answer } = result;
     let status = report_failure(&trace, &plan, err);
     if args.format == WhyFormat::Text {
-        write_failed_steps(&trace, out)?;
+        write_caveats(&trace, out)?;
     }
     let answer = answer
         .map_err(|UnanswerableQuestion { message, hint }| CliError::Usage { message, hint })?;
@@ -57,12 +57,12 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     Ok(status)
 }
 
-/// Opens the output with the steps that have failed, which the question may take for granted.
-fn write_failed_steps(trace: &Trace<'_>, out: &mut dyn io::Write) -> io::Result<()> {
-    if trace.failed_steps.is_empty() {
+/// Opens the output with the failed steps and the known differences, which the question may overlook.
+fn write_caveats(trace: &Trace<'_>, out: &mut dyn io::Write) -> io::Result<()> {
+    let sentences = summary::caveats(trace, &DisplayNames::with_prefix(&trace.plan.roster));
+    if sentences.is_empty() {
         return Ok(());
     }
-    let sentences = summary::failed_steps(trace, &DisplayNames::with_prefix(&trace.plan.roster));
     writeln!(out, "{}", width().wrap_paragraph(&sentences))
 }
 
@@ -142,7 +142,7 @@ fn suggest_questions(
     match args.format {
         WhyFormat::Json => report.json(out)?,
         _ => {
-            write_failed_steps(&trace, out)?;
+            write_caveats(&trace, out)?;
             report.text_with_options(&args.scenario.options(), out)?;
         }
     }

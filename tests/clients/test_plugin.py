@@ -75,6 +75,24 @@ def test_a_failed_client_command_is_listed_with_its_test(run):
     result.stdout.no_fnmatch_line("*test_accepted: note*")
 
 
+def test_a_known_difference_is_listed_with_its_test(run):
+    source = """
+        import pytest
+
+        pytestmark = pytest.mark.sim("--as valkey-9.1 --set config.appendonly=true")
+
+        def test_differs(sim):
+            sim("on 7000 waitaof 1 0 100")
+
+        def test_same(sim):
+            sim("on 7000 ping")
+    """
+    result = run(source, "-W", "error")
+    result.assert_outcomes(passed=2)
+    result.stdout.fnmatch_lines(["*sim: known differences*", "*test_differs: note: *early-waitaof*"])
+    result.stdout.no_fnmatch_line("*test_same: note*")
+
+
 def test_each_worker_has_its_own_cluster(run, pytester):
     source = """
         import os, pathlib

@@ -1,9 +1,11 @@
 //! A step that did not do what it says, although the run went on.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use crate::differences;
 use sim_core::{Seed, Time};
+use sim_node::KnownDifference;
 use sim_scenario::ByteSpan;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::StepKind;
@@ -101,7 +103,7 @@ fn truncate(text: &str, length: usize) -> String {
     }
 }
 
-/// The failed steps of several runs of one scenario, which may run in parallel.
+/// The failed steps and known differences of the runs of one scenario, which may run in parallel.
 #[derive(Debug, Default)]
 pub struct FailedStepStats(Mutex<FailureCounts>);
 
@@ -109,6 +111,19 @@ pub struct FailedStepStats(Mutex<FailureCounts>);
 struct FailureCounts {
     runs: usize,
     by_offset: BTreeMap<usize, CountedFailure>,
+    /// The seeds that have reached each difference.
+    differences: BTreeMap<KnownDifference, BTreeSet<u64>>,
+}
+
+impl FailureCounts {
+    /// Returns the phrase for the `runs` that have something, of which `first` has the lowest seed.
+    fn extent(&self, runs: usize, first: Seed) -> String {
+        match self.runs {
+            1 => String::new(),
+            total if runs == total => format!(" with {runs} of {total} seeds"),
+            total => format!(" with {runs} of {total} seeds, first with seed {}", first.0),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -135,20 +150,27 @@ impl FailedStepStats {
         }
     }
 
-    /// Returns a note for each step that has failed without a warning.
+    /// Adds the differences that the run with `seed` has reached.
+    pub fn add_differences(&self, seed: Seed, reached: &[KnownDifference]) {
+        let mut counts = self.lock();
+        for &difference in reached {
+            counts.differences.entry(difference).or_default().insert(seed.0);
+        }
+    }
+
+    /// Returns a note for each step that has failed without a warning, and for each difference.
     #[must_use]
     pub fn notes(&self, plan: &Plan) -> Vec<String> {
         let counts = self.lock();
         let mut notes = Vec::new();
         for CountedFailure { runs, seed, failure } in counts.by_offset.values() {
-            let extent = match counts.runs {
-                1 => String::new(),
-                total if *runs == total => format!(" with {runs} of {total} seeds"),
-                total => format!(" with {runs} of {total} seeds, first with seed {}", seed.0),
-            };
             if !failure.has_warning {
-                notes.push(failure.note(plan, &extent));
+                notes.push(failure.note(plan, &counts.extent(*runs, *seed)));
             }
+        }
+        for (&difference, seeds) in &counts.differences {
+            let Some(&first) = seeds.first() else { continue };
+            notes.push(differences::sentence(difference, &counts.extent(seeds.len(), Seed(first))));
         }
         notes
     }

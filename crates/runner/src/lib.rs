@@ -10,6 +10,7 @@
 //! and no socket.
 
 pub mod cancellation;
+pub mod differences;
 mod execution;
 mod failed_step;
 mod finished;

@@ -2,7 +2,7 @@
 
 use crate::live::server::LiveCluster;
 use sim_core::Reply;
-use sim_runner::{FailedStep, ResolvedStep, StepFailureCause};
+use sim_runner::{FailedStep, ResolvedStep, StepFailureCause, differences};
 use sim_scenario::ByteSpan;
 use sim_scenario::escape::Escaped;
 use sim_scenario::step::Step;
@@ -50,10 +50,15 @@ impl LiveCluster<'_> {
         operation
     }
 
-    /// Notes the failures for which no request is waiting.
+    /// Notes the failures for which no request is waiting, and the known differences from real servers.
     pub(super) fn note_failed_steps(&mut self) {
         let failures = self.session.take_failed_steps();
         self.note_failures(&failures);
+
+        let Some(report) = self.on_note else { return };
+        for difference in self.session.take_differences() {
+            report(&differences::sentence(difference, ""));
+        }
     }
 
     fn note_failures(&self, failures: &[FailedStep]) {

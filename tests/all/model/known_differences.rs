@@ -1,7 +1,7 @@
 //! A run warns when it reaches a known difference from real servers, and only then.
 
 use crate::model::observed::scenario;
-use crate::support::project::Project;
+use crate::support::project::{Project, unwrapped};
 use crate::support::size::sample;
 
 const WARNING: &str = "can differ from a real server";
@@ -29,12 +29,6 @@ fn server_bugs_that_the_model_lacks() {
                 "takeover_during_import",
                 ["failover takeover", "failover force"],
             ),
-            (
-                "crash-in-paused-import",
-                "import_fails_during_pause",
-                ["pause 1000 write", "unpause"],
-            ),
-            ("crash-on-leftover-keys", "import_over_leftover_keys", ["3300 3300", "0 0"]),
             ("migrated-database", "migration_forgets_database", ["-n 1", "-n 0"]),
             ("early-waitaof", "waitaof_before_fsync", ["valkey-9.1", "redis-8.10"]),
             ("resumed-database", "restarted_replica_forgets_database", ["select 1", "select 0"]),
@@ -46,25 +40,16 @@ fn server_bugs_that_the_model_lacks() {
             change,
         );
     }
-
-    let refused = read("tests/data/conformance/redis_bugs/import_without_good_replicas.toml");
-    assert_warns("refused-import", &refused, ["to-write 1", "to-write 0"]);
-
-    let paused = read("scenarios/later/paused_master_loses_a_slot.toml");
-    assert_warns("crash-during-pause", &paused, ["redis-8.10", "valkey-9.1"]);
 }
 
 #[test]
-fn disks_and_loads() {
-    let slow_disk = "set b 1; wait 2s; slow disk 7000 1s; set b 2; wait 3s";
+fn reloads_and_loads() {
     let slow_load =
         "on 7001 config set key-load-delay 1000; send 3 times on 7000 setrange {b}{n} 1500000 x;
         on 7000 debug change-repl-id; on 7001 client kill type master; wait 3s";
     for (name, script, change) in sample(
         1,
         [
-            ("slow-save", format!("{slow_disk}; on 7000 save"), ["7000 save", "7001 save"]),
-            ("slow-rewrite", format!("{slow_disk}; on 7000 bgrewriteaof"), ["redis-7.0", "6.2.3"]),
             (
                 "reload-syncs-aof",
                 "set b 1; on 7000 debug reload; power-off 7000".into(),
@@ -105,22 +90,59 @@ fn replica_cycles_and_mixed_versions() {
 }
 
 #[test]
-fn a_migration_with_a_restricted_user_gets_a_note() {
-    let run = |permissions: &str, listed: &str| {
-        let text = format!(
-            "cluster = {{ version = 'valkey-9.1', masters = 3, formed = true }}\n\
-             test = {{ deny-warnings = true, unmodelled = [{listed}] }}\n\
-             script.steps = '''\n\
-             on all acl setuser repl on '>pw' {permissions}\n\
-             on all config set primaryuser repl primaryauth pw\n\
-             set b 1\n\
-             on 7000 cluster migrateslots slotsrange 3000 3400 node {{7001.id}}\n\
-             wait 2s\n'''"
-        );
-        Project::with(&[("a.toml", &text)]).sim("run a.toml")
+fn a_scenario_may_still_list_a_difference_that_is_now_modelled() {
+    let listed = "test.deny-warnings = true
+        test.unmodelled = ['refused-import', 'restricted-import', 'slow-save', 'slow-rewrite',
+        'crash-during-pause', 'crash-in-paused-import', 'crash-on-leftover-keys']";
+    let text = scenario(listed, [1, 0], "set b 1; expect get b = 1");
+    Project::with(&[("a.toml", &text)]).sim("run -q a.toml").assert(0, &[]);
+}
+
+/// Returns a project whose `differs.toml` reaches `early-waitaof`, unlike the other two files.
+fn waitaof_project() -> Project {
+    let text = |settings: &str, version: &str| {
+        let settings =
+            format!("config.appendonly = true\nconfig.cluster-node-timeout = 1000\n{settings}");
+        scenario(&settings, [3, 1], "set b 1; send on 7000 waitaof 1 0 2000; expect get b = 1")
+            .replace("formed", &format!("version = '{version}', formed"))
     };
-    let restricted = "-@all +psync +replconf +ping";
-    run(restricted, "").assert(0, &["note:", "NOPERM", "restricted-import"]);
-    run(restricted, "'restricted-import'").assert(0, &[]).assert_lacks("NOPERM");
-    run("+@all ~*", "").assert(0, &[]).assert_lacks("NOPERM");
+    Project::with(&[
+        ("differs.toml", &text("", "valkey-9.1")),
+        ("accepted.toml", &text("test.unmodelled = ['early-waitaof']", "valkey-9.1")),
+        ("same.toml", &text("", "redis-8.10")),
+    ])
+}
+
+/// Checks that a command reports `early-waitaof` for only one file, and passes for all.
+fn assert_reported(project: &Project, command: &str, sentence: &str) {
+    let run = |file: &str| unwrapped(project.sim(&command.replace("FILE", file)));
+    run("differs.toml").assert(0, &[sentence, "early-waitaof"]);
+    run("accepted.toml").assert(0, &[]).assert_lacks(WARNING);
+    run("same.toml").assert(0, &[]).assert_lacks(WARNING);
+}
+
+#[test]
+fn explanations_and_sweeps_report_a_difference() {
+    let project = waitaof_project();
+    for (command, sentence) in sample(
+        1,
+        [
+            ("timeline FILE", "The model can differ from a real server: with"),
+            ("why FILE", "The model can differ from a real server: with"),
+            ("page FILE -o -", "The model can differ from a real server: with"),
+            ("sweep FILE --seeds 1..3", "a real server with 3 of 3 seeds: with"),
+        ],
+    ) {
+        assert_reported(&project, command, sentence);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn searches_report_a_difference() {
+    let project = waitaof_project();
+    for command in ["fuzz FILE --survive", "fuzz FILE --seeds 1..3"] {
+        assert_reported(&project, command, "a real server in this search: with");
+    }
+    assert_reported(&project, "fuzz FILE --seeds 1..3 --format json", "\"known_differences\"");
 }

@@ -2,6 +2,7 @@
 
 mod connect_timeout;
 mod databases;
+pub mod failing_imports;
 mod golden_logs;
 mod known_differences;
 mod mixed_releases;
@@ -13,6 +14,7 @@ mod replies;
 mod resp3;
 mod saves;
 mod slot_migration;
+pub mod slow_disks;
 mod streams;
 mod transcripts;
 mod typed_release;

@@ -41,8 +41,6 @@ fn valkey_has_bugs_that_the_model_lacks() {
     for (name, code, symptom) in [
         ("waitaof_before_fsync", 3, "get b = 2"),
         ("takeover_during_import", 1, "error: node 7001"),
-        ("import_fails_during_pause", 1, "node 7001 failed an assertion"),
-        ("import_over_leftover_keys", 1, "node 7001 failed an assertion"),
         ("migration_forgets_database", 1, "get b = zero"),
         ("restarted_replica_forgets_database", 3, "debug digest same"),
     ] {

@@ -1,8 +1,11 @@
 //! Confirms the outcomes that `model::observed` expects.
 
 use crate::model::observed::{on_valkey, restarts};
+use crate::model::{failing_imports, slow_disks};
 use crate::real_nodes::run::with_real_servers;
+use crate::support::process::clean_command;
 use crate::support::project::Project;
+use crate::support::size::extended;
 
 #[test]
 #[ignore = "real servers"]
@@ -43,4 +46,39 @@ fn valkey_behaves_like_its_model() {
         std::os::unix::fs::symlink(&valkey, project.path("valkey")).unwrap();
         project.sim("run a.toml --server ./valkey").assert(0, &[]);
     }
+}
+
+fn version_of(project: &Project, server: &str) -> String {
+    let output = clean_command(project.path(server)).arg("--version").output().unwrap();
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+#[ignore = "real servers"]
+fn a_slow_disk_delays_saves_and_rewrites_as_in_the_model() {
+    let (project, servers) = with_real_servers("");
+    for server in servers.iter().rev().step_by(extended(2, 1)) {
+        let options = format!("--server {server}");
+        let is_redis_6 = version_of(&project, server).contains(" v=6.");
+        slow_disks::check_fsync_counts(&project, &options, is_redis_6);
+        slow_disks::check_interrupted_save(&project, &options);
+    }
+}
+
+/// Each server runs the cases for its own release, so those for Redis need 8.10 in `REAL_SERVERS`.
+#[test]
+#[ignore = "real servers"]
+fn imports_fail_as_in_the_model() {
+    let (project, servers) = with_real_servers("");
+    let mut checked = 0;
+    for server in servers {
+        let version = version_of(&project, &server).to_lowercase();
+        for case in failing_imports::cases() {
+            if version.starts_with(&format!("{}.", case.version.replace('-', " server v="))) {
+                case.check(&project, &format!("--server {server}"));
+                checked += 1;
+            }
+        }
+    }
+    assert!(checked > 0, "add Valkey 9.1 or Redis 8.10 to REAL_SERVERS");
 }

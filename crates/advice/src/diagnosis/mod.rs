@@ -78,6 +78,7 @@ pub struct Diagnosis {
     credential_error: Option<CredentialError>,
     /// The masters whose replicas lack recent data according to the logs.
     logged_staleness: Vec<(NodeId, Staleness)>,
+    differences: setup::DifferenceLog,
 }
 
 /// A problem in a cluster. The variants are ordered from most to least severe.
@@ -259,6 +260,7 @@ impl Diagnosis {
             directives: Directives::default(),
             credential_error: None,
             logged_staleness: Vec::new(),
+            differences: setup::DifferenceLog::default(),
         }
     }
 

@@ -1,6 +1,8 @@
 //! Sets up the simulated cluster in which a history takes place, and judges a remedy on it.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::diagnosis::evidence::endpoint_of;
 use crate::diagnosis::layout::MIN_MASTERS;
@@ -10,6 +12,7 @@ use crate::start::StartingState;
 use crate::trial::{self, TrialRun};
 use sim_core::{NodeId, Seed, Slot, SlotSet, Span};
 use sim_engine::{Fault, NodeNo, World};
+use sim_node::KnownDifference;
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole, NodeFacts};
 use sim_scenario::plan::{Plan, ScriptBuilder};
 use sim_scenario::step::{ProcessAction, RedisCli, Step};
@@ -78,6 +81,16 @@ pub(super) fn absent_node(
     }
 }
 
+/// The known differences from real servers that the runs of a diagnosis have reached. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub(super) struct DifferenceLog(Arc<Mutex<BTreeSet<KnownDifference>>>);
+
+impl DifferenceLog {
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<KnownDifference>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// A history under construction.
 #[derive(Debug, Clone)]
 pub(super) struct HistorySetup {
@@ -90,9 +103,16 @@ pub(super) struct HistorySetup {
     pub(super) claimants: Vec<(NodeNo, SocketAddr)>,
     /// The sum of the waits since the fault.
     pub(super) since_fault: Span,
+    differences: DifferenceLog,
 }
 
 impl Diagnosis {
+    /// Returns the known differences that the tests of remedies have reached so far. They can have
+    /// decided against a remedy, as well as for one.
+    pub(crate) fn known_differences(&self) -> BTreeSet<KnownDifference> {
+        self.differences.lock().clone()
+    }
+
     /// Returns true if only a part of the cluster is simulated.
     #[must_use]
     pub(crate) fn is_scaled_down(&self) -> bool {
@@ -151,6 +171,7 @@ impl Diagnosis {
             is_partitioned: false,
             claimants: Vec::new(),
             since_fault: Span::ZERO,
+            differences: self.differences.clone(),
         };
         self.write_missed_keys(&mut setup, &state);
         setup.push_process_action(ProcessAction::Start, &joining);
@@ -377,7 +398,9 @@ impl HistorySetup {
         actions: &[Action],
         seed: Seed,
     ) -> Result<(TrialRun, World), RemedyError> {
-        Ok(trial::run(&self.plan(actions)?, seed))
+        let (run, world) = trial::run(&self.plan(actions)?, seed);
+        self.differences.lock().extend(&run.differences);
+        Ok((run, world))
     }
 
     /// Returns true if `actions` take effect, and leave all keys served and replicated.

@@ -7,6 +7,7 @@ use crate::trial::healing::Heal;
 use sim_core::{NodeId, Span};
 use sim_engine::{NodeNo, World};
 use sim_node::Access;
+use sim_node::KnownDifference;
 use sim_runner::WorldView;
 use sim_runner::interpreter::ClusterView as _;
 use sim_scenario::diagnostic::Diagnostic;
@@ -35,6 +36,8 @@ pub struct TrialRun {
     pub(crate) partitions_clients: bool,
     /// The error that ended the run early, if any.
     pub failure: Option<Diagnostic>,
+    /// The known differences from real servers that can have changed the result.
+    pub(crate) differences: Vec<KnownDifference>,
 }
 
 /// The availability and the keys of the slots that one master owned at the start.

@@ -83,7 +83,11 @@ pub fn run(plan: &Plan, seed: Seed) -> (TrialRun, World) {
     // The runner's output sets the phase times, which the probe reads during the run.
     let mut sink = &marks;
     let finished = sim_runner::run_sampled(plan, &options, &mut sink, observer, &mut probe);
-    let run = TrialRun { failure: finished.summary.failure, ..probe.result(&finished.world) };
+    let run = TrialRun {
+        failure: finished.summary.failure,
+        differences: sim_runner::differences::reached(plan, &finished.world),
+        ..probe.result(&finished.world)
+    };
     (run, finished.world)
 }
 
@@ -256,6 +260,7 @@ impl TrialProbe<'_> {
             partitions_clients: self.activity.borrow().partitions_clients,
             pods: self.phase_times.pods.take(),
             failure: None,
+            differences: Vec::new(),
         }
     }
 

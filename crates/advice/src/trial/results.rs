@@ -273,6 +273,7 @@ mod tests {
             started_healthy: true,
             partitions_clients: false,
             failure: None,
+            differences: Vec::new(),
         });
         Trial { results: runs.collect() }
     }

@@ -128,6 +128,7 @@ impl Renumbering {
             started_healthy: _,
             partitions_clients: _,
             failure: _,
+            differences: _,
         } = run;
 
         let mut renumbered = run.clone();

@@ -103,6 +103,7 @@ fn cause_name(cause: DropCause) -> &'static str {
         DropCause::FullResync => "full-resync",
         DropCause::FailedResync => "failed-resync",
         DropCause::SlotLost => "slot-lost",
+        DropCause::RefusedImport => "refused-import",
         DropCause::Migrated => "migrated",
         DropCause::MasterDropped => "master-dropped",
         DropCause::Reset => "reset",

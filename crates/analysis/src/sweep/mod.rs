@@ -34,7 +34,7 @@ pub use crate::sweep::seeds::{BadSeeds, Seeds};
 
 use sim_core::{Seed, Span, Time};
 use sim_engine::Simulation;
-use sim_runner::{Ending, FailedStepStats, Options, Pacer};
+use sim_runner::{Ending, FailedStepStats, Options, Pacer, differences};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 
@@ -148,6 +148,7 @@ impl Sweep<'_> {
         let summary = finished.summary;
         if let Some(stats) = stats.filter(|_| summary.ending != Ending::CANCELLED) {
             stats.add_run(seed, writes.failed_steps.take().unwrap_or_default());
+            stats.add_differences(seed, &differences::reached(self.plan, &finished.world));
         }
         measurements.borrow_mut().data = finished.world.data_record();
         let values = measurements.borrow_mut().read(self.measures, &writes, &summary.stats);

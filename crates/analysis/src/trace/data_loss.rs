@@ -357,6 +357,10 @@ pub fn describe_last_copy(event: LossEvent, names: &DisplayNames) -> String {
         DropCause::FullResync => format!("discards it in a full resync from {master}"),
         DropCause::FailedResync => format!("flushes it for a full resync from {master} that fails"),
         DropCause::SlotLost => "deletes the keys of slots that its shard does not own".to_owned(),
+        DropCause::RefusedImport => format!(
+            "deletes it after an atomic migration to {master}, which rejected the keys because it \
+             did not meet min-replicas-to-write"
+        ),
         DropCause::Migrated => "completes a MIGRATE whose target has lost its own copy".to_owned(),
         DropCause::MasterDropped => format!("deletes it because {master} has dropped its own"),
         DropCause::Reset => "is flushed by CLUSTER RESET".to_owned(),

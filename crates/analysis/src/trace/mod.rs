@@ -89,8 +89,9 @@ use sim_engine::{
     DataRecord, NodeNo, Observer, ServiceRecord, Subscription, View, Violation, WorkloadSummary,
     World, WorldRecord,
 };
+use sim_node::KnownDifference;
 use sim_node::Node;
-use sim_runner::{FailedStep, Options, Sink, Summary};
+use sim_runner::{FailedStep, Options, Sink, Summary, differences};
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::Plan;
 use sim_scenario::query::ClientQuery;
@@ -127,6 +128,8 @@ pub struct Trace<'a> {
     pub data: DataRecord,
     /// The steps that have failed without a check, in the order of the script.
     pub failed_steps: Vec<FailedStep>,
+    /// The known differences from real servers that can have changed the result.
+    pub differences: Vec<KnownDifference>,
     /// The view of every node before the first event.
     initial_view: View,
     /// Maps every ID that a node has ever had, in interned form, to that node.
@@ -283,6 +286,7 @@ impl<'a> Trace<'a> {
             key_samples,
             data: finished.world.data_record(),
             failed_steps: script_recorder.failed_steps,
+            differences: differences::reached(plan, &finished.world),
             ..Trace::from_recorder(plan, recorder, finished.summary, finished.began, ended)
         };
         (trace, finished.world)
@@ -311,6 +315,7 @@ impl<'a> Trace<'a> {
             key_samples: Vec::new(),
             data: DataRecord::default(),
             failed_steps: Vec::new(),
+            differences: Vec::new(),
             initial_view: recorder.initial_view,
             node_by_id: recorder.node_by_id,
             ids: recorder.ids,

@@ -169,7 +169,12 @@ impl<P: Program> World<P> {
                 self.exit(node, exit);
                 return EffectFlow::Stop;
             }
-            Effect::SlowBackgroundSync => _ = self.begin_sync(node),
+            Effect::SlowSync => _ = self.begin_sync(node),
+            Effect::RenameRdb => {
+                if let Some(running) = &mut self.machines[node.index()].running {
+                    running.program.finish_rdb_rename();
+                }
+            }
 
             // Operations that block the process.
             Effect::SaveConfig { text, fsync } => return self.save_config(node, text, fsync),

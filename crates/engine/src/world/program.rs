@@ -98,6 +98,9 @@ pub trait Program: Sized {
     /// See [`Node::set_slow_fsync`].
     fn set_slow_fsync(&mut self, _takes: Span) {}
 
+    /// See [`Node::finish_rdb_rename`].
+    fn finish_rdb_rename(&mut self) {}
+
     /// Describes the origin of the process's data, for observers.
     fn dataset_state(&self) -> Option<DatasetState> {
         None
@@ -204,6 +207,10 @@ impl Program for Node {
 
     fn set_slow_fsync(&mut self, latency: Span) {
         Node::set_slow_fsync(self, latency);
+    }
+
+    fn finish_rdb_rename(&mut self) {
+        Node::finish_rdb_rename(self);
     }
 
     fn dataset_state(&self) -> Option<DatasetState> {

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use crate::base::layout::{Layout, LayoutSnapshot};
 use crate::base::moved_slots::MovedSlots;
 use crate::base::topology::Topology;
+use crate::campaign::differences::DifferenceNames;
 use crate::trial;
 use crate::trial::promise::failed_step;
 use sim_core::{Ids, Seed, SlotSet, Span, Time};
@@ -38,6 +39,7 @@ pub(crate) struct ProcedureDryRun {
     pub(crate) harm: RunHarm,
     pub(crate) moved_slots: SlotSet,
     pub(crate) unchecked_failures: Vec<FailedStep>,
+    pub(crate) differences: DifferenceNames,
 }
 
 /// The harm that one run does to its clients.
@@ -191,6 +193,7 @@ impl ProcedureDryRun {
             harm,
             moved_slots: moved.slots,
             unchecked_failures: failed_steps,
+            differences: DifferenceNames::of(plan, &finished.world),
         }
     }
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::BaseScenario;
 use crate::campaign::Campaign;
+use crate::campaign::differences::DifferenceNames;
 use crate::exhaustive::survival::SurvivalFaultKind;
 
 /// The start of the ID of a test case.
@@ -67,6 +68,8 @@ pub struct ExposureResults {
     /// The test cases that did not reach their checks.
     #[serde(rename = "aborted")]
     pub(crate) aborted_cases: usize,
+    #[serde(default, skip_serializing_if = "DifferenceNames::is_empty")]
+    pub(crate) differences: DifferenceNames,
     /// The line at which the script failed without a fault, so that the rest is untested.
     pub(crate) failed_line: Option<usize>,
     /// The lines within which no fault could be injected.

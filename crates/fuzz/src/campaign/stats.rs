@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::campaign::differences::DifferenceNames;
 use crate::campaign::existing_keys::ExistingKeyResults;
 use crate::campaign::exposure::ExposureResults;
 use crate::campaign::failed_step::UncheckedFailure;
@@ -20,6 +21,7 @@ use crate::trial::signature::Signature;
 use crate::trial::{ClientImpact, TrialResult};
 use sim_core::Seed;
 use sim_engine::{Exemption, Invariant, WriteTotals};
+use sim_node::KnownDifference;
 
 /// The combined results of a set of test cases. Merging is associative and commutative, so the
 /// result does not depend on how the seeds were split or ordered.
@@ -107,6 +109,9 @@ pub struct CampaignStats {
     /// Whether `auto-wait` has added waits to the script.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_automatic_waits: bool,
+    /// The known differences that the test cases, or the script as written, have reached.
+    #[serde(default, skip_serializing_if = "DifferenceNames::is_empty")]
+    pub(crate) differences: DifferenceNames,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -189,12 +194,21 @@ impl CampaignStats {
         is_first.then_some(with_keys)
     }
 
+    /// Returns the known differences from real servers that any phase has reached.
+    pub(crate) fn known_differences(&self) -> Vec<KnownDifference> {
+        let mut phases = vec![&self.differences];
+        phases.extend(self.existing_keys.as_ref().map(|results| &results.differences));
+        phases.extend(self.exposure.as_ref().map(|results| &results.differences));
+        DifferenceNames::union(phases).known()
+    }
+
     /// Records the result of one test case.
     pub(crate) fn add(&mut self, seed: Seed, kinds: FaultKindSet, verdict: &TrialResult) {
         let report = &verdict.report;
         self.recorded_blind_spots = Some(self.blind_spots().union(BlindSpots::of(report)));
         self.case_count += 1;
         self.failed_cases += u64::from(!verdict.violations.is_empty());
+        self.differences.merge(&verdict.differences);
 
         // Coverage of faults, protocol decisions and checks.
         for kind in kinds.iter() {
@@ -257,6 +271,7 @@ impl CampaignStats {
         self.failed_step = self.failed_step.take().or_else(|| other.failed_step.clone());
         self.existing_keys = self.existing_keys.take().or_else(|| other.existing_keys.clone());
         self.has_automatic_waits |= other.has_automatic_waits;
+        self.differences.merge(&other.differences);
         self.incomplete_cases.extend(other.incomplete_cases.clone());
         self.failed_cases += other.failed_cases;
         self.failed_expectations += other.failed_expectations;

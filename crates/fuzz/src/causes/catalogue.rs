@@ -129,7 +129,6 @@ pub struct CauseScenario {
     /// The operator error that the scenario relies on, if its cause can also occur without one.
     #[serde(rename = "mistake")]
     pub operator_error: Option<String>,
-    modelled: Option<bool>,
     /// The releases that no longer have the symptom.
     #[serde(default)]
     #[serde(rename = "fixed")]
@@ -147,14 +146,6 @@ pub struct CauseScenario {
     /// The steps that the probe appends.
     #[serde(rename = "symptom")]
     pub symptom_steps: Vec<String>,
-}
-
-impl CauseScenario {
-    /// Returns false if only real servers can show the symptom.
-    #[must_use]
-    pub fn is_modelled(&self) -> bool {
-        self.modelled.unwrap_or(true)
-    }
 }
 
 /// An upstream issue or pull request, written as in `redis#6416`.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::BaseScenario;
+use crate::campaign::differences::DifferenceNames;
 use crate::campaign::exposure::{ExposureReason, ExposureResults};
 use crate::campaign::script::{ScriptResult, script_failure};
 use crate::driver::error::CampaignResult;
@@ -80,7 +81,8 @@ impl CampaignRun {
         }
     }
 
-    /// Looks for a failed step, unless a stored campaign has done so and the user's file is not at hand.
+    /// Looks for a failed step and for known differences, unless a stored campaign has done so and the
+    /// user's file is not at hand.
     fn find_failed_step(&mut self) {
         let Some(base) = &self.campaign.base else { return };
         if base.source().is_none() && self.state.script.is_some() {
@@ -88,18 +90,23 @@ impl CampaignRun {
         }
         let lines = self.script_line_numbers(base);
 
+        let dry_runs = base.procedure.iter().flat_map(|procedure| &procedure.runs);
+        let mut differences = DifferenceNames::union(dry_runs.map(|run| &run.differences));
         let run = |plan: &Plan, sink: &mut dyn Sink| match &self.server {
             // A real server may not support the script's faults. It then has no failed step.
             Some(server) => drop(server.run_as_written(plan, sink)),
             None => {
                 let options = Options { without_logs: true, ..Options::default() };
-                trial::count_events(&sim_runner::run(plan, &options, sink).summary);
+                let finished = sim_runner::run(plan, &options, sink);
+                trial::count_events(&finished.summary);
+                differences.merge(&DifferenceNames::of(plan, &finished.world));
             }
         };
         let failure =
             self.token.apply_in(&self.thread_pool, || self.campaign.unchecked_failure(&lines, run));
         if !self.token.is_cancelled() {
             self.state.stats.failed_step = failure;
+            self.state.stats.differences.merge(&differences);
         }
     }
 

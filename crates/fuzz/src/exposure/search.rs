@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rayon::prelude::*;
 
+use crate::campaign::differences::DifferenceNames;
 use crate::campaign::exposure::ScriptFault;
 use crate::campaign::stats::{CampaignStats, SurvivalCaseResult};
 use crate::exhaustive::PartitionUnit;
@@ -38,6 +39,7 @@ pub(super) struct InjectionResult {
     pub(super) is_down: bool,
     /// The number of lost writes, or zero if no promise about data is broken.
     pub(super) lost_writes: u64,
+    pub(super) differences: DifferenceNames,
 }
 
 pub(super) struct SearchResults {
@@ -393,6 +395,7 @@ fn run_case(
         has_cli_hang,
         is_down: result.report.harm().is_down,
         lost_writes: clients.map_or(0, |clients| clients.lost_writes),
+        differences: result.differences,
         ..InjectionResult::default()
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::layout::{QuorumCounts, RedundancyGap};
+use crate::campaign::differences::DifferenceNames;
 use crate::campaign::exposure::{
     ExampleCase, ExposureReason, ExposureResults, ExposureWindow, ScriptCaseId, ScriptFault,
 };
@@ -56,6 +57,7 @@ pub(super) fn summarise(
         is_interrupted: false,
         first_hang: hang.map(|result| builder.example(result)),
         aborted_cases: results.iter().filter(|result| result.is_aborted).count(),
+        differences: DifferenceNames::union(results.iter().map(|result| &result.differences)),
         failed_line: scan.failed_step.map(|step| builder.line(step)),
         uninjectable_lines: scan
             .uninjectable_steps
@@ -79,6 +81,7 @@ impl ExposureResults {
         self.point_count += other.point_count;
         self.case_count += other.case_count;
         self.aborted_cases += other.aborted_cases;
+        self.differences.merge(&other.differences);
         self.timed_out |= other.timed_out;
         self.first_hang = self.first_hang.take().or(other.first_hang);
         self.inconclusive_lines.extend(other.inconclusive_lines);

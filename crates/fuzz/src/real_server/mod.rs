@@ -12,6 +12,7 @@ use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::Campaign;
+use crate::campaign::differences::DifferenceNames;
 use crate::campaign::stats::CampaignStats;
 use crate::faults::kind::{FaultKind, FaultKindSet};
 use crate::model_check::outcome::ObservedOutcome;
@@ -235,6 +236,7 @@ impl FuzzedServer {
             report,
             coverage: CoverageCounter::of(&decisions),
             passed_expectations: promises.passed_promises(summary.ending),
+            differences: DifferenceNames::default(),
         })
     }
 

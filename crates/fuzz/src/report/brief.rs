@@ -59,7 +59,7 @@ pub(super) fn lines(report: &CampaignReport<'_>) -> Vec<String> {
 /// Returns the verdict, the promises and the notes.
 fn header_lines(report: &CampaignReport<'_>) -> Vec<String> {
     let mut lines = wrap_and_split_words(&report.headline());
-    lines.extend(report.failed_step_lines());
+    lines.extend(report.caveat_lines());
     lines.extend(
         report.promise_lines().iter().flat_map(|line| wrap_with_indents(line, "  ", "    ")),
     );

@@ -71,7 +71,7 @@ pub(super) fn full_paragraphs(report: &CampaignReport<'_>) -> Vec<Vec<String>> {
 /// Returns the verdict, the promises, the notes and the number of findings.
 pub(super) fn header_lines(report: &CampaignReport<'_>) -> Vec<String> {
     let mut lines = vec![report.headline()];
-    lines.extend(report.failed_step_lines());
+    lines.extend(report.caveat_lines());
     lines.extend(report.promise_lines().iter().map(|line| format!("  {line}")));
     if let Some(impact) = ImpactReport::of(report) {
         if !report.leads_with_impact() {

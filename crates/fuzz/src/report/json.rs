@@ -102,7 +102,7 @@ pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
     let unchecked_paths: Vec<String> = unchecked_paths.iter().map(ToString::to_string).collect();
     let outcomes: BTreeMap<_, _> =
         stats.harm.iter().map(|(kind, count)| (kind, count.cases)).collect();
-    records.push(json!({
+    let mut summary = json!({
         "v": VERSION,
         "type": "summary",
         "cases": stats.case_count,
@@ -128,7 +128,12 @@ pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
         "exemptions": stats.exemptions,
         "never_tested": { "invariants": invariants, "faults": faults, "paths": paths },
         "not_checked": { "invariants": unchecked_invariants, "paths": unchecked_paths },
-    }));
+    });
+    let differences = stats.known_differences();
+    if !differences.is_empty() {
+        summary["known_differences"] = differences.iter().map(|it| it.name()).collect();
+    }
+    records.push(summary);
     records
 }
 

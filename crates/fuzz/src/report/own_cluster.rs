@@ -18,7 +18,7 @@ const LISTED_PROMISES_MAX: usize = 3;
 /// Returns the lines of the report. Examples and further failures are left out unless they fit.
 pub(super) fn lines(report: &CampaignReport<'_>, impact: &ImpactReport<'_>) -> Vec<String> {
     let mut verdict = wrap_and_split_words(&report.headline());
-    verdict.extend(report.failed_step_lines());
+    verdict.extend(report.caveat_lines());
     let mut table = Vec::new();
     if !report.leads_with_impact() {
         verdict.extend(promise_lines(report));

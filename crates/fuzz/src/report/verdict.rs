@@ -66,8 +66,18 @@ impl CampaignReport<'_> {
         format!("{verdict}; line {line} failed{when}")
     }
 
+    /// Shows the failed step and the known differences, which limit what the verdict means.
+    pub(super) fn caveat_lines(&self) -> Vec<String> {
+        let mut lines = self.failed_step_lines();
+        for difference in self.stats.known_differences() {
+            let sentence = sim_runner::differences::sentence(difference, " in this search");
+            lines.extend(wrap_with_indents(&sentence, "", "  "));
+        }
+        lines
+    }
+
     /// Shows the step that has failed without a check, and its error.
-    pub(super) fn failed_step_lines(&self) -> Vec<String> {
+    fn failed_step_lines(&self) -> Vec<String> {
         let Some(failure) = self.stats.unchecked_failure() else { return Vec::new() };
         let mut lines = numbered_step(failure.line, &failure.step);
         lines.extend(wrap_with_indents(&failure.message, "  ", "  "));

@@ -93,7 +93,7 @@ impl Checkpoint {
         let ResumedRunResult { finished, has_running_redis_cli } =
             self.run.finish(plan, first, options, &mut promises);
         count_events(events, &finished.world);
-        let trial = build_logged_trial(finished, self.observer.take(), promises);
+        let trial = build_logged_trial(plan, finished, self.observer.take(), promises);
         LoggedTrial { has_cli_hang: has_running_redis_cli, ..trial }
     }
 }

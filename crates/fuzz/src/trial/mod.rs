@@ -31,6 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::campaign::differences::DifferenceNames;
 pub(crate) use crate::trial::clients::ClientImpact;
 use crate::trial::coverage::CoverageCounter;
 use crate::trial::promise::{PromiseLog, failed_step, is_promise};
@@ -72,6 +73,7 @@ pub struct TrialResult {
     pub(crate) coverage: CoverageCounter,
     /// The `expect` steps that were checked and held.
     pub(crate) passed_expectations: BTreeSet<String>,
+    pub(crate) differences: DifferenceNames,
 }
 
 impl TrialResult {
@@ -326,7 +328,7 @@ fn run_with(plan: &Plan, options: &Options, mut promises: PromiseLog<'_>) -> Log
     let finished =
         sim_runner::run_watched(plan, options, &mut promises, Some(Box::new(Rc::clone(&observer))));
     count_events(&finished.summary);
-    build_logged_trial(finished, observer.take(), promises)
+    build_logged_trial(plan, finished, observer.take(), promises)
 }
 
 fn run_and_record_service(plan: &Plan, options: &Options) -> LoggedTrial {
@@ -341,7 +343,7 @@ fn run_and_record_service(plan: &Plan, options: &Options) -> LoggedTrial {
     let unused = ObserversWithService(TrialObserver::default(), ServiceRecorder::new(plan));
     let ObserversWithService(observer, service) = shared.replace(unused);
     let majority_downtime = service.finish(plan, &finished).majority_history().downtime();
-    LoggedTrial { majority_downtime, ..build_logged_trial(finished, observer, promises) }
+    LoggedTrial { majority_downtime, ..build_logged_trial(plan, finished, observer, promises) }
 }
 
 struct ObserversWithService(TrialObserver, ServiceRecorder);
@@ -358,6 +360,7 @@ impl Observer for ObserversWithService {
 }
 
 fn build_logged_trial(
+    plan: &Plan,
     finished: Finished,
     observer: TrialObserver,
     promises: PromiseLog<'_>,
@@ -374,6 +377,7 @@ fn build_logged_trial(
         report,
         coverage,
         passed_expectations: promises.passed_promises(ending),
+        differences: DifferenceNames::of(plan, &finished.world),
     };
     LoggedTrial {
         result,

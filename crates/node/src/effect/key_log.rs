@@ -47,6 +47,8 @@ pub enum DropCause {
     FailedResync,
     /// The keys were in slots that the node's shard does not own.
     SlotLost,
+    /// The slots moved atomically to a master that rejected the keys for lack of good replicas.
+    RefusedImport,
     /// MIGRATE deleted the keys after the target had accepted them.
     Migrated,
     /// A replica applied the deletion of keys that its master had dropped.
@@ -71,6 +73,8 @@ pub enum KeyEvent {
     /// A key was written or deleted.
     Changed(KeyName, WriteOrigin),
     Dropped(KeyName, DropCause),
+    /// The destination of an atomic migration rejected a write to the key, and went on.
+    Refused(KeyName),
     /// The whole dataset was replaced. Contains the previous one.
     Replaced(Box<Keyspace>, DropCause),
 }
@@ -115,6 +119,12 @@ impl KeyLog {
         if self.is_enabled {
             let name = KeyName::new(keys.selected(), key);
             self.events.push(KeyEvent::Dropped(name, DropCause::Migrated));
+        }
+    }
+
+    pub(crate) fn record_refusal(&mut self, database: u32, key: &[u8]) {
+        if self.is_enabled {
+            self.events.push(KeyEvent::Refused(KeyName::new(database, key)));
         }
     }
 

@@ -172,8 +172,10 @@ pub enum Effect {
     EndOfIteration,
     /// Fsync the append-only file before any output leaves the process (`appendfsync always`).
     FsyncAof,
-    /// Reports that a slow disk delays a background fsync. The process is not blocked.
-    SlowBackgroundSync,
+    /// Reports that a slow disk delays an fsync. This effect does not block the process.
+    SlowSync,
+    /// Give a synced RDB file its final name, by calling [`Node::finish_rdb_rename`](crate::Node).
+    RenameRdb,
     /// Like `SaveConfig`, but takes no time unless it syncs a slow disk.
     SaveConfigInstantly {
         text: FileText,

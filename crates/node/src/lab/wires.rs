@@ -120,10 +120,11 @@ impl Lab {
                 Effect::ReplConnect { link, to } => self.dial(node, link, None, to),
                 Effect::ReplSend(link, message) => self.post_replication(node, link, message),
                 Effect::ReplClose(link) => self.close(node, link),
+                Effect::RenameRdb => self.node(node).finish_rdb_rename(),
                 // The harness does not model blocking.
                 Effect::Sleep(_)
                 | Effect::FsyncAof
-                | Effect::SlowBackgroundSync
+                | Effect::SlowSync
                 | Effect::BlockOnRead(..)
                 | Effect::EndOfIteration
                 | Effect::WriteApplied { .. }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use crate::Node;
-use crate::effect::{Ctx, Effect, KnownDifference};
+use crate::effect::{Ctx, Effect};
 use crate::persistence::loading::key_delay;
 use crate::persistence::storage::{AOF_IS_MULTI_PART, dump_summary};
 use sim_core::text::{Level, Role};
@@ -116,14 +116,10 @@ impl Node {
         let startup_time = self.process.loop_rng.span(min_startup, max_startup);
         let mut write_time = transfer_time(dump.file_size())
             + key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
-        if is_rewrite && self.process.slow_fsync > Span::ZERO {
-            write_time = write_time + self.process.slow_fsync;
-            ctx.out.effects.push(Effect::SlowBackgroundSync);
-            if AOF_IS_MULTI_PART.is_in(self.config.version.release()) {
-                ctx.out.known_differences.note(KnownDifference::SlowRewrite);
-            }
+        if is_rewrite {
+            write_time = write_time + self.child_fsync_time(ctx, 1);
         } else if task == ChildTask::Save {
-            self.note_rdb_fsync(ctx);
+            write_time = write_time + self.child_fsync_time(ctx, 1 + self.rdb_directory_fsyncs());
         }
 
         self.server.stats.forks += 1;
@@ -223,6 +219,7 @@ impl Node {
         if AOF_IS_MULTI_PART.is_in(self.config.version.release()) {
             self.write_postponed();
         }
+        self.block_for_new_incremental_file(ctx);
         let pid = self.fork(ctx, ChildTask::Rewrite);
         notice!(self, ctx, "Background append only file rewriting started by pid {pid}");
         StartOutcome::Started
@@ -329,9 +326,10 @@ impl Node {
     fn rewrite_ended(&mut self, ctx: &mut Ctx<'_>, child: &Child) {
         self.server.storage.last_rewrite_duration = Some(ctx.now.secs() - child.started);
         self.server.storage.append_only_size.end_rewrite();
+        notice!(self, ctx, "Background AOF rewrite terminated with success");
+        self.block_for_new_base_file(ctx);
         self.replace_aof(child.dump.as_deref());
         for line in [
-            "Background AOF rewrite terminated with success",
             "Residual parent diff successfully flushed to the rewritten AOF (0.00 MB)",
             "Background AOF rewrite finished successfully",
         ] {

@@ -148,7 +148,7 @@ impl Node {
         if termination == Termination::Shutdown && self.server.storage.save_at_exit {
             return Some(self.keys.without_journal());
         }
-        self.server.storage.rdb_file.as_ref().map(|file| file.keys.clone())
+        self.server.storage.rdb_on_disk().map(|file| file.keys.clone())
     }
 
     fn aof_keys(&self, termination: Termination) -> Option<Keyspace> {

@@ -7,4 +7,5 @@ pub(crate) mod append_only;
 pub(crate) mod child;
 mod files;
 pub(crate) mod loading;
+mod slow_disk;
 pub(crate) mod storage;

@@ -3,15 +3,28 @@
 
 use crate::Node;
 use crate::bus::{Bus, BusCtx, BusStep, Decision, Publication};
+use crate::effect::end::CrashCause;
 use crate::effect::key_log::DropCause;
-use crate::effect::{Ctx, Effect, LinkEnd};
-use crate::effect::{KnownDifference, Notice};
+use crate::effect::{Ctx, Effect, LinkEnd, Notice};
 use crate::replication::upstream::HistoryPolicy;
 use crate::wire::packet::{MessageType, Packet};
 use sim_core::{ByRelease, Rule, Since, Slot, SlotSet};
 
 const ASSERTS_NO_DELETION_IN_PAUSE: ByRelease<bool> =
     ByRelease(false, &[(Since::redis(7, 2), true), (Since::valkey(8, 1), false)]);
+/// The assertion of `propagateNow` in those releases, and its source line.
+const PAUSE_ASSERTION: &str =
+    "!(isPausedActions(PAUSE_ACTION_REPLICA) && (!server.client_pause_in_transaction))";
+const PAUSE_ASSERTION_LINE: ByRelease<&str> = ByRelease(
+    "server.c:3253",
+    &[
+        (Since::redis_only(7, 4), "server.c:3302"),
+        (Since::redis_only(8, 0), "server.c:3481"),
+        (Since::redis_only(8, 4), "server.c:3600"),
+        (Since::redis_only(8, 8), "server.c:3689"),
+        (Since::redis_only(8, 10), "server.c:3750"),
+    ],
+);
 
 impl Node {
     /// Runs `action` on the bus, then applies any `Decision`s that the bus made.
@@ -114,15 +127,23 @@ impl Node {
 
         for slot in slots.iter() {
             if self.keys.total_in_slot(slot) > 0 {
-                if self.clients.effective_pause().is_some()
-                    && ASSERTS_NO_DELETION_IN_PAUSE.get(self.config.version.release())
-                {
-                    ctx.out.known_differences.note(KnownDifference::CrashDuringPause);
-                }
                 self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
+                if self.deletion_fails_assertion() {
+                    let location = PAUSE_ASSERTION_LINE.get(self.config.version.release());
+                    self.crash(ctx, CrashCause::Assertion(PAUSE_ASSERTION, location));
+                    return;
+                }
                 self.delete_lost_keys(ctx, slot);
             }
         }
+    }
+
+    /// Returns true if deleting the keys of a lost slot would propagate a command during a pause.
+    fn deletion_fails_assertion(&self) -> bool {
+        ASSERTS_NO_DELETION_IN_PAUSE.get(self.config.version.release())
+            && self.bus.rules.version.has(Rule::ReplicateLostSlotDeletions)
+            && self.clients.effective_pause().is_some()
+            && self.must_propagate()
     }
 
     /// Applies a decision of the cluster bus to the rest of the node, such as replication and the

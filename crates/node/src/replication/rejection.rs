@@ -59,18 +59,29 @@ impl Node {
         self.report_error_to_master(ctx, "exec", &EXEC_ABORTED);
     }
 
-    fn report_error_to_master(&mut self, ctx: &mut Ctx<'_>, command: &str, error: &CommandError) {
+    /// Counts and logs an error for another server. `roles` names this server, and then that one.
+    pub(crate) fn report_unexpected_error(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        roles: [&str; 2],
+        command: &str,
+        error: &CommandError,
+    ) {
         self.server.stats.count_error(error.as_str());
         self.server.stats.unexpected_errors += 1;
 
-        let master = self.master_term().lower;
+        let [sender, receiver] = roles;
         let text = logged_text(error);
         warning!(
             self,
             ctx,
-            "== CRITICAL == This replica is sending an error to its {master}: '{text}' after \
+            "== CRITICAL == This {sender} is sending an error to its {receiver}: '{text}' after \
              processing the command '{command}'"
         );
+    }
+
+    fn report_error_to_master(&mut self, ctx: &mut Ctx<'_>, command: &str, error: &CommandError) {
+        self.report_unexpected_error(ctx, ["replica", self.master_term().lower], command, error);
 
         if MENTIONS_HIDDEN_BACKLOG.is_in(self.config.version.release())
             && self.config.get("hide-user-data-from-log").is_some_and(|value| value == "yes")

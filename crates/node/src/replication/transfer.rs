@@ -186,8 +186,8 @@ impl Node {
         let is_diskless = parts_received.is_some();
         if !is_diskless {
             self.kill_save_before_load(ctx);
-            self.note_rdb_fsync(ctx);
-            self.server.storage.rdb_file = Some(Arc::clone(&dump));
+            self.block_for_closing_aof(ctx);
+            self.replace_rdb_file(ctx, Arc::clone(&dump));
         }
 
         match format_check {

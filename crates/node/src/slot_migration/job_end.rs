@@ -2,16 +2,22 @@
 
 use crate::Node;
 use crate::clients::client::KeyChange;
-use crate::effect::{Ctx, KnownDifference};
+use crate::effect::Ctx;
+use crate::effect::end::CrashCause;
 use crate::persistence::child::ChildTask;
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
 use crate::slot_migration::{MigrationEvent, OwnershipVersion};
 use crate::wire::migration::SlotSignal;
 use sim_core::text::Level;
-use sim_core::{NodeIx, Slot, args};
+use sim_core::{ByRelease, NodeIx, Since, Slot, args};
 
 /// The number of cron runs between keepalive ACKs.
 const KEEPALIVE_INTERVAL_TICKS: u64 = 10;
+/// The assertion of `propagateNow`, which does not exempt the end of an import.
+const PAUSE_ASSERTION: &str = "!isPausedActions(PAUSE_ACTION_REPLICA) || \
+    server.client_pause_in_transaction || server.server_del_keys_in_slot";
+const PAUSE_ASSERTION_LINE: ByRelease<&str> =
+    ByRelease("server.c:3570", &[(Since::valkey(9, 1), "server.c:3605")]);
 
 impl Node {
     /// Finishes a job. A failed import on a master first goes through `CleaningUp` to delete the
@@ -75,7 +81,9 @@ impl Node {
 
         if job.side == JobSide::Import && self.bus.is_master() {
             if self.clients.effective_pause().is_some() && self.must_propagate() {
-                ctx.out.known_differences.note(KnownDifference::CrashInPausedImport);
+                let location = PAUSE_ASSERTION_LINE.get(self.config.version.release());
+                self.crash(ctx, CrashCause::Assertion(PAUSE_ASSERTION, location));
+                return;
             }
 
             let outcome = if succeeded { "success" } else { "failed" };

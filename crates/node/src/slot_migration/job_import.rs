@@ -4,9 +4,11 @@
 
 use crate::Node;
 use crate::bus::{Bus, Todo};
-use crate::clients::command::{NOT_AUTHENTICATED, Spec};
-use crate::effect::{Ctx, KnownDifference, LinkId, Notice};
+use crate::clients::command::{self, NOT_AUTHENTICATED, Spec};
+use crate::effect::end::CrashCause;
+use crate::effect::{Ctx, LinkId, Notice};
 use crate::slot_migration::job::{JobNodes, JobSide, JobState, SlotJob};
+use crate::slot_migration::refusals::{COMMAND_FAILED, stream_commands, syncslots_command};
 use crate::slot_migration::trim::{parse_ranges, range_bounds};
 use crate::slot_migration::{MIGRATES_WITH_JOBS, MigrationEvent, report_milestone};
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
@@ -25,6 +27,11 @@ const ESTABLISH_UNSUPPORTED: ByRelease<&str> = ByRelease(
     ],
 );
 
+/// The assertion that a slot is empty when its import begins.
+const EMPTY_SLOT_ASSERTION: &str = "!ht || hashtableSize(ht) == 0";
+const EMPTY_SLOT_ASSERTION_LINE: ByRelease<&str> =
+    ByRelease("kvstore.c:947", &[(Since::valkey(9, 1), "kvstore.c:958")]);
+
 impl Node {
     /// Handles `CLUSTER SYNCSLOTS ESTABLISH` by creating an import job or refusing it.
     pub(super) fn establish_import(
@@ -39,16 +46,22 @@ impl Node {
             self.send_slot_message(ctx, link, SlotMessage::Error(NOT_AUTHENTICATED.to_owned()));
             return;
         }
+        if MIGRATES_WITH_JOBS.is_in(self.config.version.release())
+            && let Err(error) =
+                command::check_peer_permission(self, link, &syncslots_command(), ctx)
+        {
+            self.send_slot_message(ctx, link, SlotMessage::Error(error.as_str().to_owned()));
+            return;
+        }
         if let Some(reason) = self.import_precondition_error(slots, source) {
             self.send_slot_message(ctx, link, SlotMessage::Error(format!("ERR {reason}")));
             return;
         }
 
         if slots.iter().any(|slot| self.keys.total_in_slot(slot) > 0) {
-            ctx.out.known_differences.note(KnownDifference::CrashOnLeftoverKeys);
-        }
-        if self.may_lack_import_permission(link) {
-            ctx.out.known_differences.note(KnownDifference::RestrictedImport);
+            let location = EMPTY_SLOT_ASSERTION_LINE.get(self.config.version.release());
+            self.crash(ctx, CrashCause::Assertion(EMPTY_SLOT_ASSERTION, location));
+            return;
         }
 
         let nodes = JobNodes { source, target: self.bus.table.node(self.bus.myself) };
@@ -64,22 +77,6 @@ impl Node {
         self.propagate_to_replicas(ctx, command);
 
         self.send_slot_message(ctx, link, SlotMessage::Status("OK"));
-    }
-
-    /// Returns true if the source's user may not run a sample of the commands of a migration. The
-    /// model does not check them.
-    fn may_lack_import_permission(&self, link: LinkId) -> bool {
-        const REQUIRED_COMMANDS: [&str; 3] =
-            ["cluster syncslots establish", "select 0", "set key value"];
-
-        let Some(pending_replica) = self.replication.pending_replicas.get(&link) else {
-            return false;
-        };
-        let release = self.config.version.release();
-        REQUIRED_COMMANDS.iter().any(|command| {
-            let words = args(command.split(' ').map(str::to_owned));
-            !self.clients.acl.permits(&pending_replica.user, &words, release)
-        })
     }
 
     /// Returns the error text if this node cannot take part in a migration, as either source or
@@ -142,9 +139,7 @@ impl Node {
         let has_database =
             i32::try_from(write.database()).is_ok_and(|number| self.check_database(number).is_ok());
         if !has_database || self.lacks_good_replicas() {
-            return Some(
-                "Failed to process command during slot migration. Check logs for more information",
-            );
+            return Some(COMMAND_FAILED);
         }
         None
     }
@@ -183,6 +178,17 @@ impl Node {
         job.last_received = now;
         let Some(link) = job.link else { return };
 
+        // The keys of a batch are checked one by one.
+        let is_authorised = self.authorise_import(ctx, link, || match &message {
+            SlotMessage::Write(write) => stream_commands(write),
+            SlotMessage::Signal(_) => vec![syncslots_command()],
+            _ => Vec::new(),
+        });
+        if !is_authorised {
+            return;
+        }
+
+        let job = &mut self.slot_migration.jobs[index];
         match message {
             SlotMessage::Keys(batch) => self.import_keys(ctx, link, &batch),
             SlotMessage::Write(write) => self.apply_migrated(ctx, link, &write),

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::clients::command;
-use crate::effect::{Ctx, Effect, KnownDifference, LinkId};
+use crate::effect::{Ctx, Effect, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::persistence::loading::key_delay;
 use crate::slot_migration::MIGRATES_WITH_JOBS;
 use crate::slot_migration::job::JobState;
+use crate::slot_migration::refusals::snapshot_commands;
 use crate::wire::migration::{KeyBatch, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
 use sim_core::{Args, Slot, SlotSet, Span, args};
@@ -128,6 +129,12 @@ impl Node {
     /// Imports the keys in a received batch.
     pub(super) fn import_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId, batch: &KeyBatch) {
         for (database, key, entry) in batch.dump.keys.entries_from(batch.first).take(batch.count) {
+            let is_authorised =
+                self.authorise_import(ctx, link, || snapshot_commands(database, key, entry));
+            if !is_authorised {
+                return;
+            }
+
             let slot = Some(Slot::of_key(key));
             for words in restore_commands(key, entry) {
                 self.apply_migrated(ctx, link, &Write::new(words, slot).in_database(database));
@@ -148,8 +155,9 @@ impl Node {
             self.finish_job(ctx, index, JobState::Failed, reason);
             return;
         }
-        if self.lacks_good_replicas() {
-            ctx.out.known_differences.note(KnownDifference::RefusedImport);
+        let is_refused = self.refuse_without_replicas(ctx, spec, write);
+        if is_refused {
+            return;
         }
 
         let before = self.server.storage.dirty;

@@ -19,6 +19,7 @@ mod job_end;
 mod job_export;
 mod job_import;
 mod keys;
+mod refusals;
 mod takeover;
 mod task;
 mod trim;

@@ -19,6 +19,7 @@ use std::rc::Rc;
 pub use step::ResolvedStep;
 pub use wait::{PendingWait, SessionWait, WaitProgress};
 
+use crate::differences;
 use crate::failed_step::FailedStep;
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::WatchedCondition;
@@ -34,6 +35,7 @@ use sim_engine::{
     ClientAction, ClientEvent, ExternalAction, NodeNo, Observer, ProcessStatus, RecordedAction,
     RemoteAction, RemoteEvent, RemoteLink, Simulation, World,
 };
+use sim_node::KnownDifference;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
 use sim_scenario::step::{CliRunMode, Command, Operation, Sequence, Step, StepKind};
@@ -64,6 +66,8 @@ pub struct LiveSession<'a> {
     borrowed_simulation: Option<Simulation>,
     /// True if the last step was interrupted halfway, so the session cannot continue.
     is_interrupted: bool,
+    /// The known differences that `take_differences` has returned.
+    reported_differences: Vec<KnownDifference>,
     /// The executed steps, with their start times.
     executed_steps: Vec<ExecutedStep>,
     /// The number of the next step, which seeds its random choices.
@@ -207,6 +211,7 @@ impl<'a> LiveSession<'a> {
             run: Some(run),
             borrowed_simulation: None,
             is_interrupted: false,
+            reported_differences: Vec::new(),
             executed_steps: Vec::new(),
             next_step_number,
             recording: ActionLog::default(),
@@ -224,6 +229,21 @@ impl<'a> LiveSession<'a> {
             self.with_runner(&mut Silence, |runner| runner.interpreter().poll_failovers());
         }
         self.run.as_mut().map(|run| run.script.take_failed_steps()).unwrap_or_default()
+    }
+
+    /// Returns the known differences from real servers that have come to matter since the last call.
+    pub fn take_differences(&mut self) -> Vec<KnownDifference> {
+        let Some(run) = &self.run else { return Vec::new() };
+        let world = &run.simulation.world;
+        let has_power_failure = || self.plan.roster.all().any(|node| !world.has_power(node));
+
+        let mut new = world.known_differences().to_vec();
+        new.retain(|difference| {
+            !self.reported_differences.contains(difference)
+                && differences::is_relevant(&self.plan, *difference, has_power_failure)
+        });
+        self.reported_differences.extend(&new);
+        new
     }
 
     /// Returns the plan that describes the session's nodes.

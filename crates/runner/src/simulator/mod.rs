@@ -233,6 +233,7 @@ impl<'a> Runner<'a> {
         if !matches!(result, Err(Halt::Cancelled)) {
             self.terminal_host().flush_background_output();
             self.interpreter().poll_failovers();
+            self.script.review_differences(self.plan, self.simulation.world.known_differences());
             self.script.report_notes(self.plan, self.sink);
         }
         let (ending, failure) = self.script.run_outcome(self.plan, result);

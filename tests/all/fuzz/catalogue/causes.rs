@@ -116,11 +116,3 @@ fn a_cause_selects_all_of_its_scenarios() {
     }
     project.sim("versions --weaknesses --finding split-vote").assert(2, &["has no probe"]);
 }
-
-#[test]
-fn a_symptom_that_is_not_modelled_is_not_called_absent() {
-    Project::with(&[])
-        .sim("versions --weaknesses --seeds 1..1 --finding paused_master_loses_a_slot")
-        .assert(0, &["not run", "only real servers"])
-        .assert_lacks("absent");
-}

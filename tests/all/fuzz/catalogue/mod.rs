@@ -173,7 +173,7 @@ fn symptoms_follow_the_violation_and_disappear_with_the_fix() {
         };
         let mut problems = Vec::new();
         let symptoms = appears(&[]);
-        if symptoms.last() != Some(&finding.is_modelled()) {
+        if symptoms.last() != Some(&true) {
             problems.push(format!("{name}: wrong outcome with the scenario's seed"));
         }
         let fix = finding.fix.as_ref().map(|fix| format!("cluster.rules=['{fix}']"));

@@ -154,6 +154,9 @@ impl DiagnosisReport<'_> {
         }
 
         write_wrapped(out, "", &self.footer())?;
+        for sentence in self.difference_sentences() {
+            write_wrapped(out, "", &sentence)?;
+        }
         self.write_requests(out)?;
 
         // Doubts about the placement can wait until all nodes are running.
@@ -166,6 +169,11 @@ impl DiagnosisReport<'_> {
             write_wrapped(out, "", &caveat)?;
         }
         concerns::write_ignored_lines(self.diagnosis, out)
+    }
+
+    fn difference_sentences(&self) -> Vec<String> {
+        let reached = self.diagnosis.known_differences().into_iter();
+        reached.map(|it| sim_runner::differences::sentence(it, " in these repairs")).collect()
     }
 
     /// Writes the commands whose output would close the gaps of the check.
@@ -205,6 +213,7 @@ impl DiagnosisReport<'_> {
         let concerns = diagnosis.concerns(&self.found_problems());
         let mut caveats = placement::caveats(diagnosis.cluster());
         caveats.extend(self.guess_warning());
+        caveats.extend(self.difference_sentences());
 
         let mut findings =
             Vec::from_iter(self.findings.iter().map(|finding| self.finding_record(finding)));

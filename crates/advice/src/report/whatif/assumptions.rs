@@ -9,6 +9,8 @@ use crate::report::whatif::words::{
 use crate::report::whatif::{pods, sides, start};
 use crate::settings;
 use crate::whatif::{self, Prediction};
+use sim_node::KnownDifference;
+use sim_runner::differences;
 
 /// The maximum number of settings to name in a text report.
 const NAMES_MAX: usize = 20;
@@ -127,10 +129,24 @@ pub(super) fn with_caveats(mut headline: String, predictions: &[&Prediction]) ->
     headline
 }
 
-pub(super) fn write_unrecognised(
+/// Returns the known differences from real servers that any run has reached.
+pub(super) fn known_differences(predictions: &[&Prediction]) -> BTreeSet<KnownDifference> {
+    let runs = predictions.iter().flat_map(|prediction| prediction.trial.results());
+    runs.flat_map(|run| run.differences.iter().copied()).collect()
+}
+
+/// Writes the gaps of the model and of the settings, either of which can invalidate the verdict.
+pub(super) fn write_gaps(
     predictions: &[&Prediction],
     out: &mut WrappingWriter<'_>,
 ) -> io::Result<()> {
+    for difference in known_differences(predictions) {
+        write_labelled(out, "Note", &differences::sentence(difference, ""))?;
+    }
+    write_unrecognised(predictions, out)
+}
+
+fn write_unrecognised(predictions: &[&Prediction], out: &mut WrappingWriter<'_>) -> io::Result<()> {
     let names = unrecognised_settings(predictions);
     if names.is_empty() {
         return Ok(());

@@ -206,7 +206,7 @@ impl CaseTable<'_> {
         self.write_rows(out)?;
 
         writeln!(out, "\nFor advice on one case, run: {}", self.example)?;
-        assumptions::write_unrecognised(&predictions, out)?;
+        assumptions::write_gaps(&predictions, out)?;
         let observed = start::observed_sentence(&predictions);
         let assumed = assumptions::for_any_case(&predictions).join(", ");
         write_paragraph(out, &format!("{}{observed} Assumptions: {assumed}.", self.describe_runs()))

@@ -88,7 +88,7 @@ impl WhatifReport<'_> {
         self.reboot_note(listing, out)?;
         self.advice(out)?;
         self.pod_advice(out)?;
-        assumptions::write_unrecognised(&predictions, out)?;
+        assumptions::write_gaps(&predictions, out)?;
 
         let runs = plural(self.prediction.trial.runs(), "run");
         let observed = start::observed_sentence(&predictions);

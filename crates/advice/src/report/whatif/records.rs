@@ -56,6 +56,10 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
             "assumptions": super::assumptions::for_case(prediction),
             "not_understood": prediction.settings.unrecognised,
         });
+        let differences = super::assumptions::known_differences(&[prediction]);
+        if !differences.is_empty() {
+            record["known_differences"] = differences.iter().map(|it| it.name()).collect();
+        }
         for statistic in super::sides::client_statistics(prediction) {
             record[statistic.field] = duration_stats_json(&statistic.times);
         }

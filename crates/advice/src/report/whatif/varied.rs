@@ -53,7 +53,7 @@ impl VariedSettingTable<'_> {
         self.write_rows(value_width, out)?;
         writeln!(out)?;
 
-        assumptions::write_unrecognised(&predictions, out)?;
+        assumptions::write_gaps(&predictions, out)?;
         let servers = match self.key {
             "cluster.version" => String::new(),
             _ => format!(", simulating {}", servers(self.results)),

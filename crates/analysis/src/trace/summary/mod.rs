@@ -68,7 +68,7 @@ pub fn opening_sentences(trace: &Trace<'_>, outages: &[Outage], names: &DisplayN
                 TimedFact { at, ..TimedFact::new(trace, usize::MAX, fact.clone()) },
             );
         }
-        let text = printer.print(&conditions, &facts);
+        let text = with_differences(printer.print(&conditions, &facts), trace);
         if text.len() <= CHARS_MAX || limit == FACTS_MIN {
             return text;
         }
@@ -89,10 +89,22 @@ pub(crate) fn describe(trace: &Trace<'_>, outage: &Outage, names: &DisplayNames)
     sentences::FactPrinter::new(trace, names).print(&[], &facts)
 }
 
-/// Returns the sentences on the steps that have failed unchecked. They are empty if there are none.
+/// Returns the sentences on the steps that have failed unchecked, and on the known differences from
+/// real servers. They are empty if there are none.
 #[must_use]
-pub fn failed_steps(trace: &Trace<'_>, names: &DisplayNames) -> String {
-    sentences::FactPrinter::new(trace, names).print(&[], &failed_step_facts(trace))
+pub fn caveats(trace: &Trace<'_>, names: &DisplayNames) -> String {
+    let failures = sentences::FactPrinter::new(trace, names).print(&[], &failed_step_facts(trace));
+    with_differences(failures, trace)
+}
+
+fn with_differences(mut text: String, trace: &Trace<'_>) -> String {
+    for &difference in &trace.differences {
+        if !text.is_empty() {
+            text.push(' ');
+        }
+        text += &sim_runner::differences::sentence(difference, "");
+    }
+    text
 }
 
 /// Returns the first few failed steps. No account leaves them out, however long it is.

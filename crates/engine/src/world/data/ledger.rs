@@ -22,6 +22,8 @@ pub(in crate::world) struct KeyLedger {
     deleted: BTreeSet<KeyName>,
     /// The time of the last deletion of each key, even if the key has been written since.
     deleted_at: BTreeMap<KeyName, Time>,
+    /// The keys that the destination of an atomic migration has rejected, each with that node.
+    refused_by: BTreeMap<KeyName, NodeNo>,
 }
 
 impl KeyLedger {
@@ -56,6 +58,7 @@ impl KeyLedger {
                     }
                 }
                 KeyEvent::Dropped(name, cause) => self.check_dropped(world, node, name, cause),
+                KeyEvent::Refused(name) => _ = self.refused_by.insert(name, node),
                 KeyEvent::Replaced(previous, cause) => {
                     let all_copies = CopySearch::new(world, None);
                     let at_risk = world.keys_missing_from(all_copies, node, &previous);
@@ -89,9 +92,21 @@ impl KeyLedger {
         name: KeyName,
         cause: DropCause,
     ) {
-        if self.should_exist(&name) && !world.copies().any(|(_, keys)| contains_key(keys, &name)) {
-            self.add_loss(world.loss_event(node, cause), name);
+        // A later attempt of the import may have succeeded.
+        if self.refused_by.get(&name).is_some_and(|&target| world.has_copy_on(target, &name)) {
+            self.refused_by.remove(&name);
         }
+        if !self.should_exist(&name) || world.copies().any(|(_, keys)| contains_key(keys, &name)) {
+            return;
+        }
+
+        let mut event = world.loss_event(node, cause);
+        if let Some(target) = self.refused_by.remove(&name)
+            && cause == DropCause::SlotLost
+        {
+            event = LossEvent { cause: DropCause::RefusedImport, master: Some(target), ..event };
+        }
+        self.add_loss(event, name);
     }
 
     /// Records the keys that were lost when the dataset of `node` was replaced. `at_risk` lists the

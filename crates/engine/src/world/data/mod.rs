@@ -61,7 +61,7 @@ pub struct LossEvent {
     pub at: Time,
     pub node: NodeNo,
     pub cause: DropCause,
-    /// The master of `node`, if the cause involves replication.
+    /// The master of `node` if the cause involves replication, or the one that refused an import.
     pub master: Option<NodeNo>,
     /// True if `node` has no keys left.
     pub empties_node: bool,

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::BaseScenario;
 use crate::base::dry_run::ProcedureDryRun;
 use crate::campaign::Campaign;
+use crate::campaign::differences::DifferenceNames;
 use crate::campaign::failed_step::UncheckedFailure;
 use crate::campaign::fault_free_harm::FaultFreeLoss;
 use crate::trial;
@@ -36,6 +37,8 @@ pub(crate) struct ExistingKeyResults {
     pub(crate) loss: Option<FaultFreeLoss>,
     /// The first step that fails without a check, and the seed of that run.
     pub(crate) failed_step: Option<(UncheckedFailure, u64)>,
+    #[serde(default, skip_serializing_if = "DifferenceNames::is_empty")]
+    pub(crate) differences: DifferenceNames,
 }
 
 /// Returns the argument of `--show` for the run with `seed`.
@@ -65,6 +68,7 @@ impl Campaign {
             has_moved_slots: script.keys.has_moved_slots(),
             loss: loss::worst(&runs, base, lines),
             failed_step: first_failed_step(&runs, base, lines),
+            differences: DifferenceNames::union(runs.iter().map(|run| &run.differences)),
         })
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::base::BaseScenario;
 use crate::base::dry_run::failed_step_index;
 use crate::base::procedure::placeholder_comment;
+use crate::campaign::differences::DifferenceNames;
 use crate::campaign::existing_keys::keys::ExistingKeys;
 use crate::campaign::existing_keys::loss::KeyFates;
 use crate::campaign::failed_step::UncheckedFailure;
@@ -43,6 +44,7 @@ pub(super) struct KeyedRun {
     pub(super) seed: u64,
     pub(super) log: StepLog,
     pub(super) fates: KeyFates,
+    pub(super) differences: DifferenceNames,
     /// The step that has ended the run, with its error.
     fatal_step: Option<(usize, String)>,
 }
@@ -136,7 +138,8 @@ impl KeyedScript {
             }
 
             let fates = KeyFates::of(&script.keys, &finished.world, &plan.roster);
-            return Some(KeyedRun { script, plan, seed, log, fates, fatal_step });
+            let differences = DifferenceNames::of(&plan, &finished.world);
+            return Some(KeyedRun { script, plan, seed, log, fates, differences, fatal_step });
         }
         None
     }

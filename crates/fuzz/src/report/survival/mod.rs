@@ -105,8 +105,9 @@ impl<'a> SurvivalReport<'a> {
 
         let mut lines = wrap(&self.report.headline());
         lines.push(String::new());
-        if self.report.stats.unchecked_failure().is_some() {
-            lines.extend(self.report.failed_step_lines());
+        let caveats = self.report.caveat_lines();
+        if !caveats.is_empty() {
+            lines.extend(caveats);
             lines.push(String::new());
         }
         if let Some(paragraph) = self.script.fault_free_paragraph() {

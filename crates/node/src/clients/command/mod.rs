@@ -63,7 +63,7 @@ pub use crate::clients::command::traffic_audit::{
     has_postponed_command, keys_of_write, may_block, may_write, migrates_atomically, name_and_key,
     next_client_timeout, pauses_writes,
 };
-pub(crate) use acl::{AclUsers, DEFAULT_USER, DenialReason, may_read_key};
+pub(crate) use acl::{AclUsers, DEFAULT_USER, DenialReason, check_peer_permission, may_read_key};
 pub(crate) use blocking::redirect_blocked_clients;
 pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};

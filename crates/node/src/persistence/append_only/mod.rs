@@ -125,6 +125,7 @@ impl Node {
 
     /// Makes the RDB file of a full resync the base of the append-only file, which avoids a rewrite.
     pub(crate) fn adopt_aof_base(&mut self, ctx: &mut Ctx<'_>, file: &Dump) {
+        self.block_for_new_base_file(ctx);
         let storage = &mut self.server.storage;
         storage.rdb_file = None;
         storage.rewritten_at = file.keys.saved_at;

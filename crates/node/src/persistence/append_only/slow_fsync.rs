@@ -65,7 +65,7 @@ impl Node {
         };
         self.mark_synced(ctx.now);
         self.server.storage.aof_sync.slow_fsync = Some(Box::new(fsync));
-        ctx.out.effects.push(Effect::SlowBackgroundSync);
+        ctx.out.effects.push(Effect::SlowSync);
     }
 
     /// Ends the fsync when it is due, or else writes a buffer that has waited long enough.

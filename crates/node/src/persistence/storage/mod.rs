@@ -5,12 +5,13 @@
 //! See [`append_only`] for power failures, [`loading`](crate::persistence::loading) for loading and
 //! [`child`](crate::persistence::child) for background saves.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::Node;
 use crate::config::Config;
 use crate::effect::key_log::{DropCause, WriteOrigin};
-use crate::effect::{Ctx, Effect, KnownDifference};
+use crate::effect::{Ctx, Effect};
 use crate::persistence::append_only::{self, AofSyncState};
 use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
 use crate::persistence::files::ClosedAof;
@@ -44,6 +45,8 @@ pub(crate) struct Storage {
     pub(crate) last_rewrite_duration: Option<i64>,
     /// The RDB file.
     pub(crate) rdb_file: Option<Arc<Dump>>,
+    /// The files that stay on a slow disk until their successors have been synced, oldest first.
+    pub(super) outgoing_rdb_files: VecDeque<Option<Arc<Dump>>>,
     /// The append-only file, while writes are not appended to it.
     pub(super) closed_aof: Option<Box<ClosedAof>>,
     pub(crate) child: Option<Child>,
@@ -287,22 +290,14 @@ impl Node {
 
     /// Writes the RDB file synchronously (`SAVE`).
     pub(crate) fn save(&mut self, ctx: &mut Ctx<'_>) {
-        self.note_rdb_fsync(ctx);
         let dump = self.dump(ctx);
         self.block_for_save(ctx, &dump);
+        self.replace_rdb_file(ctx, Arc::new(dump));
 
         let storage = &mut self.server.storage;
-        storage.rdb_file = Some(Arc::new(dump));
         storage.dirty = 0;
         storage.last_save = ctx.now.secs();
         notice!(self, ctx, "DB saved on disk");
-    }
-
-    /// Notes the fsync of an RDB file, which takes no time in the model.
-    pub(crate) fn note_rdb_fsync(&self, ctx: &mut Ctx<'_>) {
-        if self.process.slow_fsync > Span::ZERO {
-            ctx.out.known_differences.note(KnownDifference::SlowSave);
-        }
     }
 
     /// Blocks the process for the time that it takes to write `dump` in the foreground.
@@ -483,6 +478,10 @@ impl Node {
         self.add_snapshot_metadata(ctx, &mut keys);
         let dump = Dump::new(keys);
         self.block_for_save(ctx, &dump);
+        if self.has_slow_disk() {
+            // The process may be killed after the rename, and before it exits.
+            self.replace_rdb_file(ctx, Arc::new(Dump::new(dump.keys.without_journal())));
+        }
 
         if LOGS_DUMP_SUMMARY.is_in(self.config.version.release()) {
             notice!(self, ctx, "{}", dump_summary(&dump));

@@ -183,6 +183,7 @@ impl Node {
         let has_save_points = !self.config.save.is_empty();
         let wants_snapshot = flags.save || (has_save_points && !flags.nosave);
         if wants_snapshot && !self.is_loading() {
+            self.block_for_closing_aof(ctx);
             self.save_final_snapshot(ctx);
         }
     }

@@ -89,10 +89,8 @@ impl AclUsers {
         self.users.contains_key(name)
     }
 
-    /// Returns true if a user may run a command.
-    pub(crate) fn permits(&self, name: &[u8], args: &[Vec<u8>], release: Release) -> bool {
-        let user_and_spec = self.users.get(name).zip(super::spec_of(args));
-        user_and_spec.is_some_and(|(user, spec)| user.check(spec, args, release).is_ok())
+    pub(crate) fn is_unrestricted(&self) -> bool {
+        self.is_unrestricted
     }
 
     /// Returns true if the user is enabled and accepts `password`.
@@ -123,14 +121,42 @@ pub(super) fn check(
         return Err(CommandError::NOT_AUTHENTICATED);
     }
     let Some((user, denial)) = denial(node, client, spec, args) else { return Ok(()) };
+    Err(deny(node, client, &user, &denial, spec, args, ctx))
+}
 
+/// Checks that the server on an inbound replication link has permission to run a command.
+pub(crate) fn check_peer_permission(
+    node: &mut Node,
+    link: LinkId,
+    args: &[Vec<u8>],
+    ctx: &Ctx<'_>,
+) -> Result<(), CommandError> {
+    let Some(peer) = node.replication.pending_replicas.get(&link) else { return Ok(()) };
+    let Some(user) = node.clients.acl.users.get(&peer.user) else { return Ok(()) };
+    let Some(spec) = super::spec_of(args) else { return Ok(()) };
+    let Err(denial) = user.check(spec, args, node.config.version.release()) else { return Ok(()) };
+
+    let name = peer.user.clone();
+    Err(deny(node, link, &name, &denial, spec, args, ctx))
+}
+
+/// Records a denied command in the ACL log, and returns its error.
+fn deny(
+    node: &mut Node,
+    client: LinkId,
+    user: &[u8],
+    denial: &DeniedResource,
+    spec: &Spec,
+    args: &[Vec<u8>],
+    ctx: &Ctx<'_>,
+) -> CommandError {
     let in_transaction = node.clients.get(client).is_some_and(|state| state.transaction.is_some());
     let context = if in_transaction { "multi" } else { "toplevel" };
-    let request = denied_request(node, context, &user, &denial, spec, args);
+    let request = denied_request(node, context, user, denial, spec, args);
     log_denial(node, client, request, ctx);
 
-    let error = describe(&denial, &user, spec, args, node.config.version.release());
-    Err(CommandError::with_code(format_args!("NOPERM {error}")))
+    let error = describe(denial, user, spec, args, node.config.version.release());
+    CommandError::with_code(format_args!("NOPERM {error}"))
 }
 
 /// Returns a client's user and its name, or `None` if no permission checks are needed.
