@@ -77,15 +77,19 @@ def test_a_failed_client_command_is_listed_with_its_test(run):
 
 def test_a_known_difference_is_listed_with_its_test(run):
     source = """
-        import pytest
+        import pytest, redis
 
         pytestmark = pytest.mark.sim("--as valkey-9.1 --set config.appendonly=true")
 
         def test_differs(sim):
-            sim("on 7000 waitaof 1 0 100")
+            client = redis.Redis(*sim.node("master of key b"))
+            client.pipeline(transaction=False).incr("b").incr("b").execute()
+            client.incr("b")
+            client.execute_command("WAITAOF", 1, 0, 100)
+            sim("wait 10ms")
 
         def test_same(sim):
-            sim("on 7000 ping")
+            sim("set b 1")
     """
     result = run(source, "-W", "error")
     result.assert_outcomes(passed=2)

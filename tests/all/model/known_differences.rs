@@ -1,7 +1,7 @@
 //! A run warns when it reaches a known difference from real servers, and only then.
 
 use crate::model::observed::scenario;
-use crate::support::project::{Project, unwrapped};
+use crate::support::project::{Finished, Project, unwrapped};
 use crate::support::size::sample;
 
 const WARNING: &str = "can differ from a real server";
@@ -103,8 +103,12 @@ fn waitaof_project() -> Project {
     let text = |settings: &str, version: &str| {
         let settings =
             format!("config.appendonly = true\nconfig.cluster-node-timeout = 1000\n{settings}");
-        scenario(&settings, [3, 1], "set b 1; send on 7000 waitaof 1 0 2000; expect get b = 1")
-            .replace("formed", &format!("version = '{version}', formed"))
+        scenario(
+            &settings,
+            [3, 1],
+            "redis-cli -p 7000; > set b 1; > set b 1; > waitaof 1 0 2000; expect get b = 1",
+        )
+        .replace("formed", &format!("version = '{version}', formed"))
     };
     Project::with(&[
         ("differs.toml", &text("", "valkey-9.1")),
@@ -128,12 +132,20 @@ fn explanations_and_sweeps_report_a_difference() {
         1,
         [
             ("timeline FILE", "The model can differ from a real server: with"),
+            ("watch FILE --at end", "The model can differ from a real server"),
             ("why FILE", "The model can differ from a real server: with"),
-            ("page FILE -o -", "The model can differ from a real server: with"),
-            ("sweep FILE --seeds 1..3", "a real server with 3 of 3 seeds: with"),
+            (
+                "sweep FILE --seeds 1..3 --measure lost-keys",
+                "a real server with 3 of 3 seeds: with",
+            ),
         ],
     ) {
         assert_reported(&project, command, sentence);
+    }
+
+    for (name, is_reported) in [("differs", true), ("same", false)] {
+        project.sim(&format!("page {name}.toml -o {name}.html")).assert(0, &[]);
+        assert_eq!(project.read(&format!("{name}.html")).contains(WARNING), is_reported);
     }
 }
 
@@ -141,8 +153,29 @@ fn explanations_and_sweeps_report_a_difference() {
 #[ignore = "slow"]
 fn searches_report_a_difference() {
     let project = waitaof_project();
-    for command in ["fuzz FILE --survive", "fuzz FILE --seeds 1..3"] {
-        assert_reported(&project, command, "a real server in this search: with");
-    }
+    let sentence = "a real server in this search: with";
+    unwrapped(project.sim("fuzz differs.toml --survive")).assert(0, &[sentence]);
+    assert_reported(&project, "fuzz FILE --seeds 1..3", sentence);
     assert_reported(&project, "fuzz FILE --seeds 1..3 --format json", "\"known_differences\"");
+}
+
+#[test]
+fn a_prediction_reports_a_difference() {
+    let [a, b, c, d] = ['a', 'b', 'c', 'd'].map(|digit| digit.to_string().repeat(40));
+    let listing = format!(
+        "{a} 10.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-5460\n\
+         {b} 10.0.0.2:6379@16379 master - 0 0 2 connected 5461-10922\n\
+         {c} 10.0.0.3:6379@16379 master - 0 0 3 connected 10923-16383\n\
+         {d} 10.0.0.4:6379@16379 slave {a} 0 0 1 connected\n"
+    );
+    let project = Project::with(&[("nodes.txt", &listing)]);
+    let upgrade_to = |release: &str, format: &str| {
+        let mut command =
+            project.command(&format!("whatif nodes.txt --as redis-7.0 --runs 1 {format}"));
+        command.args([&format!("upgrade 10.0.0.4:6379 to {release}"), "restart 10.0.0.4:6379"]);
+        unwrapped(Finished::of(&mut command))
+    };
+    upgrade_to("7.2.0", "").assert(0, &[WARNING, "crash-in-mixed-cluster"]);
+    upgrade_to("7.2.0", "--format json").assert(0, &["[\"crash-in-mixed-cluster\"]"]);
+    upgrade_to("7.2.4", "").assert(0, &[]).assert_lacks(WARNING);
 }

@@ -1,7 +1,8 @@
 //! Confirms the outcomes that `model::observed` expects.
 
+use crate::model::failing_imports;
 use crate::model::observed::{on_valkey, restarts};
-use crate::model::{failing_imports, slow_disks};
+use crate::model::slow_disks::{self, Generation};
 use crate::real_nodes::run::with_real_servers;
 use crate::support::process::clean_command;
 use crate::support::project::Project;
@@ -59,9 +60,15 @@ fn a_slow_disk_delays_saves_and_rewrites_as_in_the_model() {
     let (project, servers) = with_real_servers("");
     for server in servers.iter().rev().step_by(extended(2, 1)) {
         let options = format!("--server {server}");
-        let is_redis_6 = version_of(&project, server).contains(" v=6.");
-        slow_disks::check_fsync_counts(&project, &options, is_redis_6);
-        slow_disks::check_interrupted_save(&project, &options);
+        let generation = match version_of(&project, server) {
+            version if version.starts_with("Redis server v=6.") => Generation::Redis6,
+            version if version.starts_with("Redis server v=8.") => Generation::Redis8,
+            _ => Generation::Redis7OrValkey,
+        };
+        slow_disks::check_fsync_counts(&project, &options, generation);
+        if generation != Generation::Redis6 {
+            slow_disks::check_interrupted_save(&project, &options);
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 //! requests. The expected replies were measured on real servers.
 #![cfg(unix)]
 
-use std::io::{BufRead as _, BufReader, Read as _};
+use std::io::{BufRead, BufReader, Read as _};
 use std::process::Stdio;
 
 use sim_core::Reply;
@@ -139,8 +139,8 @@ fn commandstats_name_subcommands_and_later_commands() {
     assert_eq!(stats.lines().filter(is_own).collect::<Vec<_>>(), expected);
 }
 
-#[test]
-fn unmodelled_requests_are_listed_on_exit() {
+/// Starts Redis 8.10, and returns it with the rest of its standard error.
+fn serve_with_stderr() -> (Served, impl Read) {
     let mut command = sim_command();
     command.args(["serve", "--port", "0", "--as", "redis-8.10"]).stderr(Stdio::piped());
     let mut program = command.spawn().unwrap();
@@ -149,7 +149,31 @@ fn unmodelled_requests_are_listed_on_exit() {
     let ready = lines.find(|line| line.starts_with("ready: ")).unwrap();
     let control_port: u16 = ready.rsplit(' ').next().unwrap().parse().unwrap();
     let port = control_port + 1;
-    let mut served = Served { program, port, control_port, control: Client::connect(control_port) };
+    (Served { program, port, control_port, control: Client::connect(control_port) }, stderr)
+}
+
+#[test]
+fn a_known_difference_is_noted_once_it_matters() {
+    for (fault, notes) in [("power-off", 1), ("kill", 0)] {
+        let (mut served, mut stderr) = serve_with_stderr();
+        let mut client = Client::connect(served.port);
+        for command in ["CONFIG SET appendonly yes", "DEBUG RELOAD", "DEBUG RELOAD"] {
+            assert_eq!(ask(&mut client, command), "OK");
+        }
+        served.sim(&format!("{fault} master of slot 0"));
+        served.sim("wait 10ms");
+        served.sim("shutdown");
+
+        let mut rest = String::new();
+        stderr.read_to_string(&mut rest).unwrap();
+        assert_eq!(rest.matches("reload-syncs-aof").count(), notes, "{rest}");
+    }
+}
+
+#[test]
+fn unmodelled_requests_are_listed_on_exit() {
+    let (mut served, mut stderr) = serve_with_stderr();
+    let port = served.port;
 
     let mut client = Client::connect(port);
     assert_eq!(ask(&mut client, "VCARD b"), "ERR 'vcard' is not modelled here");

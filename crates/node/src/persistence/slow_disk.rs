@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::effect::{Ctx, Effect};
-use crate::persistence::storage::{AOF_IS_MULTI_PART, Storage};
+use crate::persistence::storage::{AOF_IS_MULTI_PART, AOF_RECORDS_OFFSET, Storage};
 use sim_core::{Since, Span};
 use sim_store::keys::Dump;
 
@@ -46,6 +46,13 @@ impl Node {
     /// Blocks for the fsync that closes an enabled append-only file before an RDB file is written.
     pub(crate) fn block_for_closing_aof(&self, ctx: &mut Ctx<'_>) {
         self.block_for_fsyncs(ctx, u64::from(self.config.appendonly));
+    }
+
+    /// Blocks for the manifest that records the replication offset at the end of a closed file.
+    pub(crate) fn block_for_aof_end_offset(&self, ctx: &mut Ctx<'_>) {
+        if self.config.appendonly && AOF_RECORDS_OFFSET.is_in(self.config.version.release()) {
+            self.block_for_manifests(ctx, 1);
+        }
     }
 
     /// Blocks for the manifest that lists the incremental file of a new rewrite.

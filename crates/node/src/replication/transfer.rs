@@ -187,6 +187,7 @@ impl Node {
         if !is_diskless {
             self.kill_save_before_load(ctx);
             self.block_for_closing_aof(ctx);
+            self.block_for_aof_end_offset(ctx);
             self.replace_rdb_file(ctx, Arc::clone(&dump));
         }
 

@@ -185,6 +185,7 @@ impl Node {
         if wants_snapshot && !self.is_loading() {
             self.block_for_closing_aof(ctx);
             self.save_final_snapshot(ctx);
+            self.block_for_aof_end_offset(ctx);
         }
     }
 
