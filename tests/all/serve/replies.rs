@@ -2,7 +2,7 @@
 //! requests. The expected replies were measured on real servers.
 #![cfg(unix)]
 
-use std::io::{BufRead, BufReader, Read as _};
+use std::io::{BufRead as _, BufReader, Read};
 use std::process::Stdio;
 
 use sim_core::Reply;
