@@ -52,15 +52,15 @@ fn reloads_and_loads() {
         [
             (
                 "reload-syncs-aof",
-                "set b 1; on 7000 debug reload; power-off 7000".into(),
+                "set b 1; on 7000 debug reload; power-off 7000",
                 ["power-off", "kill"],
             ),
-            ("reads-during-load", slow_load.into(), ["swapdb", "disabled"]),
+            ("reads-during-load", slow_load, ["swapdb", "disabled"]),
         ],
     ) {
         let settings = "config.appendonly = true\nconfig.repl-diskless-load = 'swapdb'\nconfig.rdbcompression = false";
         let text =
-            scenario(settings, [1, 1], &script).replace("formed", "version = 'redis-7.0', formed");
+            scenario(settings, [1, 1], script).replace("formed", "version = 'redis-7.0', formed");
         assert_warns(name, &text, change);
     }
 }
