@@ -74,6 +74,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     (
         "crates/runner/src",
         &[
+            &["differences"],
             &["cancellation", "failed_step", "log_line", "options", "setup", "stopwatch"],
             &["record"],
             &["finished", "halt", "log_files"],
