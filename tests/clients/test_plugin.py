@@ -75,6 +75,28 @@ def test_a_failed_client_command_is_listed_with_its_test(run):
     result.stdout.no_fnmatch_line("*test_accepted: note*")
 
 
+def test_a_known_difference_is_listed_with_its_test(run):
+    source = """
+        import pytest, redis
+
+        pytestmark = pytest.mark.sim("--as valkey-9.1 --set config.appendonly=true")
+
+        def test_differs(sim):
+            client = redis.Redis(*sim.node("master of key b"))
+            client.pipeline(transaction=False).incr("b").incr("b").execute()
+            client.incr("b")
+            client.execute_command("WAITAOF", 1, 0, 100)
+            sim("wait 10ms")
+
+        def test_same(sim):
+            sim("set b 1")
+    """
+    result = run(source, "-W", "error")
+    result.assert_outcomes(passed=2)
+    result.stdout.fnmatch_lines(["*sim: known differences*", "*test_differs: note: *early-waitaof*"])
+    result.stdout.no_fnmatch_line("*test_same: note*")
+
+
 def test_each_worker_has_its_own_cluster(run, pytester):
     source = """
         import os, pathlib

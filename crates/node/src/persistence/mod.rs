@@ -8,4 +8,5 @@ pub(crate) mod child;
 mod existing_data;
 mod files;
 pub(crate) mod loading;
+mod slow_disk;
 pub(crate) mod storage;
