@@ -335,7 +335,7 @@ impl dyn Backend<'_> + '_ {
             // Only the first load is certain to end. A resync can loop.
             pod.may_be_in_first_load &= self.view().is_loading(pod.node);
             if pod.may_be_in_first_load {
-                pod.deadline = pod.deadline + options.probe_period;
+                pod.deadline += options.probe_period;
             }
             if now >= pod.deadline {
                 return self.report_stall(pod_step, &pod, &reason);
