@@ -99,6 +99,7 @@ pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> 
         None => ("Current state of the cluster".to_owned(), inspection_steps(nodes)),
     };
     let steps = steps.join("\n");
+    let data = cluster.data().toml_after_config();
 
     format!(
         "# Generated from CLUSTER NODES: {masters} masters with slots, {counts}.\n\
@@ -106,7 +107,7 @@ pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> 
          title = \"{title}\"\n\
          seed  = 1 # try other seeds with `sim run FILE --seed 2`\n\n\
          [config] # redis.conf directives for all nodes; adjust these to match your cluster\n\
-         cluster-node-timeout = 15000\n\n\
+         cluster-node-timeout = 15000\n{data}\n\
          [cluster] # each master is followed by its replicas\n\
          {version_line}\
          nodes = '''\n{}'''\n\n\

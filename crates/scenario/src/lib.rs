@@ -157,8 +157,8 @@ pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
     )
 }
 
-/// Like [`load_without_credentials`], but takes the nodes from an existing cluster. The script may
-/// be empty.
+/// Like [`load_without_credentials`], but takes the nodes and their data from an existing cluster.
+/// The script may be empty.
 ///
 /// # Errors
 /// Fails if the scenario or any of its files is invalid. All errors are returned together.
@@ -174,6 +174,7 @@ pub fn load_with_cluster(
     let start = source.add("the listing", listing.clone());
     let table = file.cluster.get_or_insert_default();
     table.value.nodes = Some(Located { span: start..start + listing.len(), value: listing });
+    cluster.data().write_to(&mut file);
     file.script = Located::new(file.script.value);
     finish(file, source, errors, Imports::new(files, CredentialUse::Skip))
 }

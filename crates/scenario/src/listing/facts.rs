@@ -73,6 +73,12 @@ pub struct NodeInfo {
     /// `maxmemory`, which is 0 if there is no limit.
     pub memory_limit: Option<u64>,
     pub uptime_seconds: Option<u64>,
+    /// The bytes per second by which the shard's replication stream grows.
+    pub stream_rate: Option<u64>,
+    /// `rdb_last_bgsave_time_sec`, unless there has been no successful BGSAVE.
+    pub last_save_seconds: Option<u64>,
+    /// `repl_backlog_size`.
+    pub backlog_size: Option<u64>,
     /// The offset at which the node was promoted, from `second_repl_offset`. A master that restarts
     /// from an RDB file can have one too.
     pub promotion_offset: Option<u64>,

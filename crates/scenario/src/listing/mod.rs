@@ -14,6 +14,7 @@ mod check;
 mod command;
 mod completeness;
 mod concatenation;
+mod data;
 mod deployment;
 mod display;
 mod entry;
@@ -43,6 +44,7 @@ mod views;
 use std::net::SocketAddr;
 use std::ops::Range;
 
+pub use crate::listing::data::{DataFigures, ListedData};
 pub use crate::listing::entry::{
     EntryDetails, ListedEntry, ListedFlags, ListedHealth, ListedOpenSlot,
 };

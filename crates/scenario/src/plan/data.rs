@@ -1,7 +1,7 @@
 //! Validates `[data]` and the `data` of `[[node]]`, which give each shard a size and a write rate.
 
 use crate::diagnostic::Diagnostic;
-use crate::file::{DataTable, ScenarioFile};
+use crate::file::{DataTable, SPEED_MAX, SPEED_MIN, ScenarioFile};
 use crate::hash_tag::hash_tag;
 use crate::located::Located;
 use crate::plan::{NodePlan, Plan, ValueReader, header};
@@ -12,8 +12,6 @@ use sim_engine::{InitialMaster, NodeNo};
 use sim_node::{ByteSize, WriteRate};
 use sim_store::keys::{Ballast, Keyspace};
 
-const SPEED_MIN: u64 = 100 << 10;
-const SPEED_MAX: u64 = 100 << 30;
 /// The default time limit covers this many restarts more than the script has, for the full resyncs
 /// that its commands and partitions cause.
 const SPARE_RESTARTS: u64 = 2;

@@ -23,8 +23,8 @@ pub(super) struct InfoReply {
 }
 
 /// The fields that make a reply worth adding to its node. CLUSTER INFO has none of them.
-const KEY_FIELDS: [&str; 6] =
-    ["redis_version", "role", "loading", "db0", "aof_enabled", "master_link_status"];
+const KEY_FIELDS: [&str; 7] =
+    ["redis_version", "role", "loading", "db0", "aof_enabled", "master_link_status", "used_memory"];
 
 /// Returns each INFO reply, with the author of the listing that accompanies it, if that is clear.
 pub(super) fn with_likely_sources(
@@ -167,8 +167,14 @@ pub(super) fn assign(
     let node = &mut cluster.nodes[index];
 
     // The assumption does not matter if the output only states the version.
-    let state_fields =
-        ["role", "loading", "availability_zone", "aof_enabled", "master_link_status"];
+    let state_fields = [
+        "role",
+        "loading",
+        "availability_zone",
+        "aof_enabled",
+        "master_link_status",
+        "used_memory",
+    ];
     let has_state = reply.has_keyspace || reply.has_any(&state_fields);
     if identified.is_none() && has_state {
         let name = node.display_name();
@@ -249,6 +255,9 @@ impl InfoReply {
             used_memory: self.counted_memory().or(info.used_memory),
             memory_limit: self.number("maxmemory").or(info.memory_limit),
             uptime_seconds: self.number("uptime_in_seconds").or(info.uptime_seconds),
+            stream_rate: self.stream_rate().or(info.stream_rate),
+            last_save_seconds: self.last_save_seconds().or(info.last_save_seconds),
+            backlog_size: self.number("repl_backlog_size").or(info.backlog_size),
             promotion_offset: promotion_offset.or(info.promotion_offset),
             origin: origin.or(info.origin),
         };
@@ -293,6 +302,31 @@ impl InfoReply {
     fn counted_memory(&self) -> Option<u64> {
         let exempt = self.number("mem_not_counted_for_evict").unwrap_or(0);
         Some(self.number("used_memory")?.saturating_sub(exempt))
+    }
+
+    /// Returns the rate of the replication stream, unless a full resync adds to the traffic.
+    fn stream_rate(&self) -> Option<u64> {
+        if self.get("master_link_status") == Some("up") {
+            // Before Redis 7.0, there is only the total, which includes the requests of clients.
+            let stream = self.bytes_per_second("instantaneous_input_repl_kbps");
+            return stream.or_else(|| self.bytes_per_second("instantaneous_input_kbps"));
+        }
+
+        let replicas = self.replicas()?;
+        if replicas.is_empty() || !replicas.iter().all(|replica| replica.is_online) {
+            return None;
+        }
+        Some(self.bytes_per_second("instantaneous_output_repl_kbps")? / replicas.len() as u64)
+    }
+
+    /// Parses a field in KiB per second, which has two decimals.
+    fn bytes_per_second(&self, name: &str) -> Option<u64> {
+        crate::units::bytes(&format!("{}kb", self.get(name)?)).ok()
+    }
+
+    fn last_save_seconds(&self) -> Option<u64> {
+        let has_failed = self.get("rdb_last_bgsave_status") == Some("err");
+        self.number("rdb_last_bgsave_time_sec").filter(|_| !has_failed)
     }
 
     /// Returns the index of the node that sent this reply, if the input identifies it.
