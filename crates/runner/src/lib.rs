@@ -54,5 +54,5 @@ pub use crate::simulator::paused::{PausedRun, ResumedRunResult};
 pub use crate::simulator::query::query_would_pass;
 pub use crate::simulator::timing::assertions::{EarlyStep, TransientFailure};
 pub use crate::simulator::timing::seeds::SeedDifference;
-pub use crate::simulator::view::WorldView;
+pub use crate::simulator::view::{WorldView, is_loading_or_syncing};
 pub use crate::stopwatch::Stopwatch;

@@ -42,7 +42,7 @@ pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResu
         }
     };
     if let Some(listing) = listing {
-        let file = listing.with_starting_state(base.file(), set)?;
+        let file = listing.with_starting_state(base.file(), set, args.on_server.is_none())?;
         base = BaseScenario::of(file).map_err(|error| invalid_base_error(path, error))?;
     }
 

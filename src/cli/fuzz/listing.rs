@@ -57,11 +57,13 @@ impl<'a> BaseListing<'a> {
     }
 
     /// Adds the evidence from INFO to `file`, which is [`BaseListing::scenario`] with the overrides in
-    /// `set`. Fails if the cluster does not serve all slots with those settings.
+    /// `set`. Real servers get no data. Fails if the cluster does not serve all slots with those
+    /// settings.
     pub(super) fn with_starting_state(
         &self,
         file: &ScenarioFile,
         set: &[String],
+        is_simulated: bool,
     ) -> CliResult<ScenarioFile> {
         let credential_error = None;
         let state = StartingState::with_overrides(&self.cluster, credential_error, set);
@@ -70,6 +72,12 @@ impl<'a> BaseListing<'a> {
 
         let mut started = file.clone();
         state.write_directives(&mut started, &plan);
+        if is_simulated {
+            let mut data = self.cluster.data();
+            let default_backlog = plan.nodes.first().map(|node| node.config.repl_backlog_size);
+            data.backlog_size = data.backlog_size.filter(|&size| Some(size) != default_backlog);
+            data.write_to(&mut started);
+        }
         let has_evidence = started != *file;
         let version = plan.version().name();
 
@@ -84,6 +92,9 @@ impl<'a> BaseListing<'a> {
             "a listing has no settings, so the nodes start from the defaults of {version}{exception} \
              (see --as and --set)"
         ));
+        if !is_simulated && self.cluster.data().shared.size.is_some() {
+            note("real servers start without the amount of data that INFO shows");
+        }
         self.note_broken_links(&state);
         Ok(started)
     }

@@ -83,6 +83,7 @@ const CAUSES: &[(&str, &str)] = &[
     ("master_ignores_a_failover", "failover-request-ignored"),
     ("master_is_cut_off_from_a_successor", "master-misses-a-failover"),
     ("master_is_upgraded_first", "master-upgraded-before-replica"),
+    ("master_loads_without_a_quorum", "quick-restart-loses-data"),
     ("master_moves_behind_a_cut", "replica-keeps-old-address"),
     ("master_restarts_during_its_pause", "pause-lost-in-restart"),
     ("master_resumes_after_the_election", "replaced-master-diverges"),

@@ -34,8 +34,14 @@ pub(crate) const DEFAULT_VERSION: &str = "6.2.3";
 /// Returns the time after the last fault from which an outage counts as permanent. Beyond the
 /// checker's deadlines, it covers the blacklist of CLUSTER FORGET and the default `repl-timeout`,
 /// which both last a minute.
-pub(crate) fn max_recovery_time(node_timeout: Span) -> Span {
-    settling_bound(node_timeout) + Span::secs(62)
+pub(crate) fn max_recovery_time(node_timeout: Span, restart_time: Span) -> Span {
+    settling_bound(node_timeout) + Span::secs(62) + data_recovery_time(restart_time)
+}
+
+/// Returns the time that the data adds to a recovery. A restarted replica may have to wait for its
+/// master's own restart.
+pub(crate) fn data_recovery_time(restart_time: Span) -> Span {
+    Span::secs(restart_time.times(2).as_millis().div_ceil(1_000))
 }
 
 /// The starting point of a test case: a healthy cluster, its configuration and its workloads.
@@ -45,6 +51,8 @@ pub struct BaseScenario {
     /// The cluster after the setup steps.
     pub(crate) topology: Arc<Topology>,
     pub(crate) timeout: Span,
+    /// The longest time that the data of a shard adds to a restart.
+    pub(crate) restart_time: Span,
     /// Whether some nodes run a different version than others.
     pub(crate) has_mixed_versions: bool,
     /// `None` if the script is invalid. Stored campaigns may have such a script, because the first

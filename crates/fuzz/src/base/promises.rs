@@ -152,7 +152,7 @@ impl BaseScenario {
         } else {
             settling_bound(self.timeout)
         };
-        let endless = max_recovery_time(self.timeout);
+        let endless = max_recovery_time(self.timeout, self.restart_time);
 
         let mut cooldown = ClientCooldown::default();
         for step in promises {

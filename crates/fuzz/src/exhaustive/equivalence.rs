@@ -9,7 +9,7 @@ use sim_core::{SLOTS, Slot, SlotSet};
 use sim_engine::{ClientLibrary, NodeNo, WorkloadSettings};
 use sim_node::config::Config;
 use sim_scenario::condition::Condition;
-use sim_scenario::plan::{NodePlan, Plan, PlannedStep};
+use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ShardData};
 use sim_scenario::step::Step;
 
 /// The number of keys per workload that are examined to find the shards that it writes to.
@@ -24,6 +24,7 @@ pub(super) struct ShardClass {
     /// The master, if the shard is like no other.
     unique_master: Option<NodeNo>,
     has_slots: bool,
+    data: ShardData,
     /// For each workload, a number that is equal for shards with about as many keys.
     key_count_bands: Vec<u64>,
 }
@@ -72,6 +73,7 @@ pub(super) fn shard_classes(plan: &Plan) -> Vec<ShardClass> {
         classes.push(ShardClass {
             unique_master,
             has_slots: !shard.slots.is_empty(),
+            data: plan.nodes[shard.node.index()].data,
             key_count_bands: Vec::new(),
         });
     }
@@ -115,6 +117,7 @@ pub(super) fn node_classes(base: &BaseScenario, plan: &Plan, may_merge: bool) ->
         traits.push(ShardClass {
             unique_master: all_differ.then_some(shard.nodes[0]),
             has_slots: !shard.slots.is_empty(),
+            data: plan.nodes[shard.nodes[0].index()].data,
             key_count_bands: counts.iter().map(|counts| counts[index].min(1)).collect(),
         });
     }

@@ -97,7 +97,7 @@ impl<'a> Procedure<'a> {
         }
 
         // The survey goes on for a while after the last step.
-        let quiet_period = quiet_period(profile, base.timeout, &[]);
+        let quiet_period = quiet_period(profile, base, &[]);
         extend_limit(&mut settings, quiet_period);
         let plan = trial::load(&with_lines(&settings, lines)).ok()?;
         if plan.steps.len() != line_indices.len() {

@@ -35,6 +35,7 @@ impl BaseScenario {
     pub fn of(file: ScenarioFile) -> Result<BaseScenario, InvalidBaseScenario> {
         let (loadable_file, plan) =
             load_valid_settings(&file).ok_or(InvalidBaseScenario::Invalid)?;
+        let mut limit = plan.header.limit;
         if !file.script.value.steps.is_empty() {
             // Test cases select and move lines, so no line may depend on another.
             let as_written = trial::load(&with_started_workloads(&loadable_file))
@@ -48,8 +49,16 @@ impl BaseScenario {
                 Err(_) if file.script.value.has_auto_wait() => {
                     return Err(InvalidBaseScenario::Invalid);
                 }
-                _ => {}
+                Ok(as_written) => limit = as_written.header.limit,
+                Err(_) => {}
             }
+        }
+
+        // Test cases extend the limit, so they need the one that the data gives the whole script.
+        let restart_time = plan.restart_time();
+        if restart_time > Span::ZERO && file.limit.is_none() {
+            let limit = Some(Located::new(limit.to_string()));
+            return BaseScenario::of(ScenarioFile { limit, ..file });
         }
 
         let configs: Vec<_> =
@@ -69,6 +78,7 @@ impl BaseScenario {
             file: loadable_file,
             topology: Arc::new(Topology::initial(&plan)),
             timeout,
+            restart_time,
             has_mixed_versions: configs.windows(2).any(|pair| pair[0].version != pair[1].version),
             script: None,
             procedure: None,
@@ -248,6 +258,7 @@ impl BaseScenario {
             file,
             topology: Arc::new(Topology::uniform(masters, replicas)),
             timeout,
+            restart_time: Span::ZERO,
             has_mixed_versions: false,
             script: None,
             procedure: None,

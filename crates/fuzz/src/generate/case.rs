@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::base::promises::{ClientCooldown, is_availability_promise};
 use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
-use crate::base::{BaseScenario, DEFAULT_VERSION};
+use crate::base::{BaseScenario, DEFAULT_VERSION, data_recovery_time};
 use crate::generate::base::with_started_workloads;
 use crate::generate::{GeneratorStream, default_workload};
 use crate::profile::Profile;
@@ -152,8 +152,7 @@ impl BaseScenario {
 
     /// Returns the shortest time between the end of the faults and the final checks.
     pub(crate) fn recovery_period(&self, profile: &Profile) -> Span {
-        self.client_cooldown(profile.is_survival()).duration
-            + quiet_period(profile, self.timeout, &[])
+        self.client_cooldown(profile.is_survival()).duration + quiet_period(profile, self, &[])
     }
 
     /// Builds the test case for a schedule. The `faults` must be delayed with `after`, and all but
@@ -250,7 +249,7 @@ impl BaseScenario {
         }
 
         let clients_end = faults_end + cooldown.duration;
-        let quiet_period = quiet_period(profile, self.timeout, &faults);
+        let quiet_period = quiet_period(profile, &self, &faults);
         self.raise_time_limit(clients_end, quiet_period);
 
         // Faults run in the background, so wait for the last one to end and then for the cluster to
@@ -328,10 +327,11 @@ fn shift_schedule(start: Span, faults: &mut [TimedStep], end: Span) -> Span {
 
 /// Returns the time to wait after the last fault, which lets the checker decide every liveness
 /// property. A run may end as soon as they are decided.
-pub(crate) fn quiet_period(profile: &Profile, timeout: Span, faults: &[TimedStep]) -> Span {
+pub(crate) fn quiet_period(profile: &Profile, base: &BaseScenario, faults: &[TimedStep]) -> Span {
+    let timeout = base.timeout;
     let minimum = profile.quiet_period.max(timeout.times(8));
     let ban = if faults.iter().any(forgets_node) { FORGET_BLACKLIST_TIME } else { Span::ZERO };
-    minimum.max(settling_bound(timeout) + ban)
+    minimum.max(settling_bound(timeout) + ban) + data_recovery_time(base.restart_time)
 }
 
 fn forgets_node(timed: &TimedStep) -> bool {

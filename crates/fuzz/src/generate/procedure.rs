@@ -38,7 +38,8 @@ impl BaseScenario {
             });
         }
         if !is_settled {
-            let limit = time_limit(&file) + max_recovery_time(self.timeout).times(2);
+            let limit =
+                time_limit(&file) + max_recovery_time(self.timeout, self.restart_time).times(2);
             file.limit = Some(Located::new(limit.to_string()));
         }
         Ok(BaseScenario::of(file)?.derived_from(self))

@@ -43,7 +43,8 @@ impl<'a> PromiseGuard<'a> {
     ) -> Option<PromiseGuard<'a>> {
         let original = failure(plan, target, options)?;
         let timeout = plan.nodes.iter().map(|node| node.config.node_timeout.span()).max()?;
-        let recovery = recovery_time(plan, target).min(settling_bound(timeout));
+        let recovery = recovery_time(plan, target)
+            .min(settling_bound(timeout) + crate::base::data_recovery_time(plan.restart_time()));
         if forbids_lost_writes(plan, target) {
             return Some(PromiseGuard {
                 target,

@@ -20,6 +20,8 @@ const STARTUP_TIME: Span = Span::secs(3);
 #[derive(Debug, Clone, Default)]
 struct MemberState {
     started_at: Option<Time>,
+    /// The last time at which a process of the node finished loading its data at startup.
+    loaded_at: Option<Time>,
     /// The time of the latest completed sync with the master.
     synced_at: Option<Time>,
     /// The slot map and config epoch with which the previous process ended.
@@ -153,6 +155,7 @@ impl MemberHistory {
                     cluster.fire_cluster_wide(Trigger::LoneNodeClaimsSlots);
                 }
             }
+            Notice::Serving => state.loaded_at = Some(cluster.now),
             Notice::NodeAdded(peer) => self.on_peer_added(cluster, node, peer),
             Notice::MasterLink { up: true } => {
                 state.synced_at = Some(cluster.now);
@@ -394,8 +397,10 @@ impl MemberHistory {
         }
 
         let state = &self.nodes[node.index()];
+        // A write that the file lacks is only found to be lost once the file is loaded.
+        let back_at = state.started_at.max(state.loaded_at);
         let has_just_restarted = cluster.node(node).is_restarted
-            && state.started_at.is_some_and(|started| cluster.now.since(started) <= STARTUP_TIME);
+            && back_at.is_some_and(|started| cluster.now.since(started) <= STARTUP_TIME);
         if has_just_restarted && !cluster.is_replica(node) && !state.was_promoted {
             cluster.fire(Trigger::RestartLosesData, node);
         }

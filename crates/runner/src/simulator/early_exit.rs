@@ -2,8 +2,9 @@
 
 use crate::options::Options;
 use crate::simulator::Runner;
+use crate::simulator::view::is_loading_or_syncing;
 use sim_core::{Span, Time};
-use sim_engine::{InvariantChecker, WorkloadDriver};
+use sim_engine::{InvariantChecker, ProcessStatus, WorkloadDriver};
 use sim_node::clients::command::pauses_writes;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::PlannedStep;
@@ -23,6 +24,8 @@ pub(crate) struct EarlyExitState {
     pub(crate) first_passive_step: usize,
     /// True if the remaining steps give the same result regardless of when they run.
     is_allowed: bool,
+    /// True if the shards have a size. A load or a resync then takes minutes without any event.
+    has_slow_data: bool,
     /// True during a wait that may be cut short, because its only purpose is to run the workloads.
     may_stop_clients: bool,
     /// The number of failed attempts of all workloads at the last poll.
@@ -90,6 +93,8 @@ impl Runner<'_> {
         let ends_early = self.options.ends_at_rest || self.options.ends_despite_clients;
         let quiet_from = self.early_exit.first_passive_step;
         self.early_exit.is_allowed = ends_early && index >= quiet_from;
+        self.early_exit.has_slow_data =
+            self.early_exit.is_allowed && self.plan.restart_time() > Span::ZERO;
 
         let is_stop = |planned: &PlannedStep| matches!(planned.step, Step::StopWorkload(_));
         let precedes_last_stops = match self.plan.steps.get(index..quiet_from) {
@@ -127,6 +132,10 @@ impl Runner<'_> {
     /// Returns true if the rest of the run can be skipped.
     pub(crate) fn poll_early_exit(&mut self) -> bool {
         if self.early_exit.is_allowed && !self.early_exit.is_finished {
+            if self.early_exit.has_slow_data && self.is_moving_data() {
+                self.early_exit.quiescent_since = None;
+                return false;
+            }
             self.early_exit.is_finished = if self.options.ends_despite_clients {
                 self.poll_quiescence_with_clients() >= CLIENT_REFRESH_DELAY
             } else {
@@ -206,6 +215,15 @@ impl Runner<'_> {
             let now = self.simulation.now();
             judge.borrow_mut().skip(end.max(now).since(now));
         }
+    }
+
+    /// Returns true if a node is blocked, as by a save, or is loading or syncing.
+    fn is_moving_data(&self) -> bool {
+        let world = &self.simulation.world;
+        self.plan.roster.all().any(|node| {
+            world.status(node) == ProcessStatus::Blocked
+                || world.node(node).is_some_and(is_loading_or_syncing)
+        })
     }
 
     fn any_node_pauses_writes(&self) -> bool {

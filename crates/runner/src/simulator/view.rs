@@ -178,3 +178,18 @@ impl ClusterView for WorldView<'_> {
         bus.slots.ranges().map(with_id).collect()
     }
 }
+
+/// Returns true if a server is loading its data, or is waiting for or receiving its master's RDB.
+#[doc(hidden)]
+#[must_use]
+pub fn is_loading_or_syncing(server: &Node) -> bool {
+    use sim_node::HandshakeStep::{Psync, RdbChannel};
+
+    // A master replies to PSYNC only once it can fork.
+    server.is_loading()
+        || matches!(
+            server.replication.upstream,
+            MasterLinkState::Transfer { .. }
+                | MasterLinkState::Handshake { step: Psync | RdbChannel, .. }
+        )
+}
