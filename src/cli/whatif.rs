@@ -199,8 +199,9 @@ impl WhatifRun<'_> {
     ) -> T {
         note_slow_build_for(all.unwrap_or(usize::MAX));
         let progress = Progress::start(move |done| match all {
-            Some(all) => format!("{done} of {all} runs"),
-            None => format!("{done} runs"),
+            // An unknown size of the data adds runs.
+            Some(all) if done as usize <= all => format!("{done} of {all} runs"),
+            _ => format!("{done} runs"),
         });
         answer(&TrialRunner { pool: self.pool, on_run_done: &|| progress.increment() })
     }

@@ -157,5 +157,8 @@ fn a_comparison_names_the_share_of_slots_that_differs() {
 #[ignore = "slow"]
 fn advice_for_a_budget_mentions_the_flag_that_bypasses_it() {
     let report = report(PODS, BITNAMI, "drain worker-3 --disable-eviction");
-    assert_contains(&report, &["one-at-a-time` to the fault and remove `--disable-eviction`."]);
+    assert_contains(
+        &report,
+        &["one-at-a-time readiness synced` to the fault and remove `--disable-eviction`."],
+    );
 }

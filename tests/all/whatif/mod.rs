@@ -2,6 +2,7 @@
 
 mod agreement;
 mod charts;
+mod data;
 mod evidence;
 mod outage;
 mod partitions;

@@ -27,7 +27,10 @@ fn a_deleted_master_needs_only_a_hook() {
 #[ignore = "slow"]
 fn a_drain_that_takes_a_whole_shard_needs_a_disruption_budget() {
     let cause = "cache-2 and its only replica cache-5 are deleted together";
-    assert_report("drain worker-3 for 10s", &[cause, "one-at-a-time` to the fault"]);
+    assert_report(
+        "drain worker-3 for 10s",
+        &[cause, "one-at-a-time readiness synced` to the fault"],
+    );
 }
 
 #[test]
@@ -46,7 +49,9 @@ fn pods_that_all_move_at_once_do_not_find_each_other() {
 #[test]
 #[ignore = "slow"]
 fn the_assumptions_include_the_final_save() {
-    assert_report("kubectl delete pod cache-5", &["no loading time, no time for the final save"]);
-    assert_report("restart cache-5", &["data loads and saves instantly"]);
+    let empty = "--set data.size=0gb";
+    let instant = "data loads and saves instantly";
+    assert_report(&format!("kubectl delete pod cache-5 {empty}"), &[instant]);
+    assert_report(&format!("restart cache-5 {empty}"), &[instant]);
     assert_report("stop cache-5", &["data saves instantly"]);
 }

@@ -63,21 +63,14 @@ pub(super) fn write(plan: &Plan, world: &mut World) -> Vec<ClientNo> {
     clients
 }
 
-/// Sends SAVE to every node that has save points, because the keys stand for data that is older
-/// than the last periodic snapshot. Returns the connections.
-pub(super) fn save(plan: &Plan, world: &mut World) -> Vec<ClientNo> {
-    let mut clients = Vec::new();
+/// Gives every node with save points an RDB file, because the keys stand for data that is older than
+/// the last periodic snapshot.
+pub(super) fn save(plan: &Plan, world: &mut World) {
     for node in plan.roster.members() {
-        let Some(server) = world.node(node) else { continue };
-        if server.config.save.is_empty() || server.keys.is_empty() {
-            continue;
+        if world.node(node).is_some_and(|server| !server.keys.is_empty()) {
+            world.write_snapshot(node);
         }
-
-        let Some(client) = connect(world, node) else { continue };
-        world.client_send(client, args(["SAVE"]));
-        clients.push(client);
     }
-    clients
 }
 
 fn connect(world: &mut World, node: NodeNo) -> Option<ClientNo> {

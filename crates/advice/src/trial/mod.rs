@@ -14,6 +14,7 @@ mod keys;
 mod outcome;
 mod probe;
 mod results;
+mod resyncs;
 mod roles;
 mod script;
 mod settling;

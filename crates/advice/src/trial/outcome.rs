@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use crate::trial::KeyCount;
 use crate::trial::healing::Heal;
+use crate::trial::resyncs::{DataPhases, ReplicaGap};
 use sim_core::{NodeId, Span};
 use sim_engine::{NodeNo, World};
 use sim_node::Access;
@@ -18,6 +19,9 @@ pub struct TrialRun {
     pub shards: Vec<ShardOutcome>,
     /// The number of acknowledged writes that the plan's workloads lost.
     pub(crate) lost_writes: u64,
+    /// Whether the workloads paused during a resync before a later fault, so that more writes would
+    /// have been lost than `lost_writes` counts.
+    pub(crate) has_sampled_writes: bool,
     /// The nodes that are not running at the end.
     pub(crate) down: Vec<NodeNo>,
     /// The final state of each node, indexed by node number.
@@ -55,6 +59,7 @@ pub struct ShardOutcome {
     pub(crate) successors: Vec<(Span, NodeNo)>,
     /// The time from the remedy to recovery. `None` if there was no remedy or no recovery.
     pub(crate) mitigated_after: Option<Span>,
+    pub(crate) replica_gap: ReplicaGap,
     pub keys: KeyCount,
     pub details: OutageDetails,
 }
@@ -100,6 +105,7 @@ pub struct FinalNodeState {
     pub(crate) has_process: bool,
     /// Whether the node lost acknowledged writes by restarting without an AOF.
     pub(crate) has_lost_unsaved_writes: bool,
+    pub(crate) phases: DataPhases,
 }
 
 impl TrialRun {
@@ -158,6 +164,7 @@ impl FinalNodeState {
             lacks_replicas: is_master && server.is_some_and(sim_node::Node::lacks_good_replicas),
             has_process: server.is_some(),
             has_lost_unsaved_writes: false,
+            phases: DataPhases::default(),
         }
     }
 }

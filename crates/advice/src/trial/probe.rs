@@ -7,12 +7,13 @@ use std::rc::Rc;
 use crate::trial::availability::TrialDowntime;
 use crate::trial::healing::HealLog;
 use crate::trial::keys::{self, KeyInventory};
+use crate::trial::resyncs::ResyncLog;
 use crate::trial::roles::ShardRoles;
 use crate::trial::script::PhaseTimes;
 use crate::trial::settling::ActivityMonitor;
 use crate::trial::{FinalNodeState, ShardOutcome, TrialRun};
 use sim_core::{NodeId, Seed, Span, Time};
-use sim_engine::{ClientNo, ProcessStatus, Simulation, World, WriteLossCause};
+use sim_engine::{ClientNo, NodeNo, ProcessStatus, Simulation, World, WriteLossCause};
 use sim_runner::{Options, Sampler};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
@@ -25,6 +26,9 @@ const SLOW_INTERVAL: Span = Span::millis(500);
 const REPLICATION_WAIT: Span = Span::secs(1);
 /// How long clients keep writing after the last moment at which a write was at risk.
 const EXTRA_WRITE_TIME: Span = Span::secs(1);
+/// During a resync that a later fault may interrupt, clients write once in this time. Writing
+/// throughout would multiply the cost of a rollout by a hundred.
+const SAMPLED_WRITE_INTERVAL: Span = Span::secs(30);
 
 /// The progress of filling the cluster with keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +45,7 @@ struct TrialProbe<'a> {
     activity: Rc<RefCell<ActivityMonitor>>,
     roles: ShardRoles<'a>,
     heals: HealLog<'a>,
+    resyncs: ResyncLog<'a>,
     fill_phase: FillPhase,
     connections: Vec<ClientNo>,
     key_inventory: KeyInventory,
@@ -50,6 +55,8 @@ struct TrialProbe<'a> {
     /// The longest delay of a step in the script.
     max_step_delay: Span,
     writes_until: Time,
+    /// The first time at which the clients did not write during a resync.
+    first_write_gap: Option<Time>,
     /// The cause of each lost write.
     losses: Vec<WriteLossCause>,
     next_sample: Time,
@@ -67,6 +74,7 @@ pub fn run(plan: &Plan, seed: Seed) -> (TrialRun, World) {
         activity: Rc::default(),
         roles: ShardRoles::new(&plan.masters),
         heals: HealLog::new(plan),
+        resyncs: ResyncLog::new(plan),
         fill_phase: FillPhase::Empty,
         connections: Vec::new(),
         key_inventory: KeyInventory::default(),
@@ -74,6 +82,7 @@ pub fn run(plan: &Plan, seed: Seed) -> (TrialRun, World) {
         has_reached_fault: false,
         max_step_delay: plan.steps.iter().filter_map(|step| step.after).max().unwrap_or_default(),
         writes_until: Time::ZERO,
+        first_write_gap: None,
         losses: Vec::new(),
         next_sample: Time::ZERO,
         next_slow_check: Time::ZERO,
@@ -102,6 +111,9 @@ impl Sampler for TrialProbe<'_> {
         // Until the fault, the cluster is filled with keys.
         let Some(fault_at) = self.phase_times.fault.get() else {
             self.roles.update(&simulation.world, Time::ZERO);
+            let activity = self.activity.borrow();
+            self.resyncs.update_before_fault(&simulation.world, &activity, &self.roles);
+            drop(activity);
             self.fill(&mut simulation.world);
             return ControlFlow::Continue(());
         };
@@ -118,7 +130,8 @@ impl Sampler for TrialProbe<'_> {
             fault_at,
             self.activity.borrow().last_fault.max(fault_at),
         );
-        self.pace_workloads(simulation, fault_at);
+        self.resyncs.update(&simulation.world, &mut self.activity.borrow_mut(), &self.roles);
+        self.pace_workloads(simulation, fault_at, is_idle);
         self.finish_if_settled(simulation, fault_at, is_idle)
     }
 }
@@ -142,6 +155,7 @@ impl TrialProbe<'_> {
         self.next_slow_check = now + SLOW_INTERVAL;
 
         let has_settled = is_idle
+            && !self.resyncs.is_busy
             && self.activity.borrow_mut().has_settled(simulation, fault_at, final_wait_start);
         if !is_last_sample && !has_settled {
             return ControlFlow::Continue(());
@@ -155,12 +169,15 @@ impl TrialProbe<'_> {
         ControlFlow::Break(())
     }
 
-    /// Returns true if the script's final wait is over.
+    /// Returns true if the script's final wait is over. Its allowance for the data only counts for
+    /// as long as the data needs it.
     fn is_at_horizon(&self, finish: Time, now: Time) -> bool {
-        match self.plan.steps.last().map(|step| &step.step) {
-            Some(Step::Wait(horizon)) => now + INTERVAL >= finish + horizon.low,
-            _ => false,
-        }
+        let Some(Step::Wait(wait)) = self.plan.steps.last().map(|step| &step.step) else {
+            return false;
+        };
+        let horizon = Span(wait.low.0.saturating_sub(self.resyncs.allowance.0));
+        let end = (finish.max(self.resyncs.last_busy) + horizon).min(finish + wait.low);
+        now + INTERVAL >= end
     }
 
     /// Advances the setup of the test data by one phase: writes the keys, saves them once they have
@@ -174,7 +191,7 @@ impl TrialProbe<'_> {
                 self.fill_phase = FillPhase::Written(now);
             }
             FillPhase::Written(at) if now >= at + REPLICATION_WAIT => {
-                self.connections.extend(keys::save(self.plan, world));
+                keys::save(self.plan, world);
                 self.fill_phase = FillPhase::Saved(now);
             }
             FillPhase::Saved(at) if now >= at + REPLICATION_WAIT => {
@@ -191,7 +208,7 @@ impl TrialProbe<'_> {
     /// Runs the workloads only while their writes could be lost, because they dominate the cost of
     /// a run. A write is safe once no fault is about to happen, the network is intact, no process
     /// is paused and every slot has a single master.
-    fn pace_workloads(&mut self, simulation: &mut Simulation, fault_at: Time) {
+    fn pace_workloads(&mut self, simulation: &mut Simulation, fault_at: Time, is_idle: bool) {
         let Simulation { world, workloads, .. } = simulation;
         if workloads.is_empty() {
             return;
@@ -206,6 +223,14 @@ impl TrialProbe<'_> {
         };
         self.writes_until = self.writes_until.max(last_risk + EXTRA_WRITE_TIME);
 
+        // The writes during a resync are lost if a pending step stops the master.
+        if self.resyncs.is_busy && !is_idle && now >= self.writes_until {
+            self.first_write_gap.get_or_insert(now);
+            if now >= self.writes_until + SAMPLED_WRITE_INTERVAL {
+                self.writes_until = now + EXTRA_WRITE_TIME;
+            }
+        }
+
         let should_run = now < self.writes_until;
         for planned in self.plan.workloads.iter().filter(|workload| workload.started) {
             let Some(workload) = workloads.named(&planned.settings.name) else { continue };
@@ -218,11 +243,20 @@ impl TrialProbe<'_> {
     }
 
     fn are_writes_at_risk(&self, world: &World) -> bool {
-        if !world.graph().all_intact() || self.roles.shards.iter().any(|shard| shard.is_split) {
+        if !world.graph().all_intact() {
             return true;
         }
+
+        // A replaced master still claims its slots while it saves or loads, but accepts no writes.
+        let activity = self.activity.borrow();
+        let is_restarting = |node: NodeNo| self.resyncs.is_restarting(world, &activity, node);
+        let mut shards = self.plan.masters.iter().zip(&self.roles.shards);
+        if shards.any(|(master, shard)| shard.is_split && !master.members().any(is_restarting)) {
+            return true;
+        }
+
         let Some((_, absent)) = self.roles.down_periods.last() else { return false };
-        absent.iter().any(|&node| world.status(node) != ProcessStatus::Down)
+        absent.iter().any(|&node| world.status(node) != ProcessStatus::Down && !is_restarting(node))
     }
 
     /// Builds the result of the run from the samples and the final state of `world`.
@@ -238,15 +272,18 @@ impl TrialProbe<'_> {
             let mut state = FinalNodeState::of(world, node, self.first_ids[node.index()]);
             state.has_lost_unsaved_writes = self.losses.contains(&WriteLossCause::Restart(node))
                 && !self.plan.nodes[node.index()].config.appendonly;
+            state.phases = self.resyncs.phases(node);
             nodes.push(state);
             if !matches!(world.status(node), ProcessStatus::Running | ProcessStatus::Blocked) {
                 down.push(node);
             }
         }
 
+        let last_fault = self.activity.borrow().last_fault;
         TrialRun {
             shards: self.shard_outcomes(world, &downtime, fault_at),
             lost_writes: self.losses.len() as u64,
+            has_sampled_writes: self.first_write_gap.is_some_and(|gap| gap < last_fault),
             down,
             nodes,
             down_periods: self.roles.down_periods,
@@ -277,6 +314,7 @@ impl TrialProbe<'_> {
             outcome.promoted = history.successors.first().map(|&(_, node)| node);
             outcome.successors.clone_from(&history.successors);
             outcome.keys = key_counts[shard];
+            outcome.replica_gap = self.resyncs.gap(shard);
 
             if outcome.served
                 && let Some(remedy_after) = remedy_after

@@ -128,6 +128,11 @@ impl Trial {
         self.results.iter().map(|run| run.lost_writes).collect()
     }
 
+    /// Returns true if [`lost_writes`](Self::lost_writes) is only a lower bound.
+    pub(crate) fn undercounts_lost_writes(&self) -> bool {
+        self.results.iter().any(|run| run.has_sampled_writes && run.lost_writes > 0)
+    }
+
     /// Returns how long `shards` took to recover after the mitigation. Runs in which they did not
     /// recover are omitted.
     #[must_use]
@@ -265,6 +270,7 @@ mod tests {
         let runs = outcomes.into_iter().map(|outcome| TrialRun {
             shards: vec![outcome],
             lost_writes: 0,
+            has_sampled_writes: false,
             down: Vec::new(),
             nodes: Vec::new(),
             down_periods: Vec::new(),

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::ops::ControlFlow;
 
+use crate::trial::resyncs::data_allowance;
 use sim_core::{Span, Time};
 use sim_runner::{Record, RecordEvent, Sink};
 use sim_scenario::plan::ScriptBuilder;
@@ -35,10 +36,12 @@ pub(crate) fn mark_remedy(script: &mut ScriptBuilder) {
     script.push(Step::Note(REMEDY.to_owned()));
 }
 
-/// Ends a trial as soon as the cluster has settled, or after `horizon` at the latest.
+/// Ends a trial as soon as the cluster has settled, or `horizon` after the last save, load or
+/// resync at the latest.
 pub(crate) fn finish(script: &mut ScriptBuilder, horizon: Span) {
     script.push(Step::Note(FINISH.to_owned()));
-    script.push(Step::wait(horizon));
+    let allowance = data_allowance(&script.plan);
+    script.push(Step::wait(horizon + allowance));
 }
 
 /// The times at which the script has reached each phase.

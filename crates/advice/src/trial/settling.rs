@@ -1,13 +1,15 @@
 //! Decides when the rest of a run can no longer change its outcome.
 
+use std::net::SocketAddr;
+
 use crate::trial::availability::since_fault;
 use crate::trial::running_nodes;
 use sim_core::{Ids, Millis, Span, Time};
 use sim_engine::{
-    Downtime, Fault, NodeNo, Observer, RecordPayload, ServiceLog, Simulation, Site, Subscription,
-    View, World, WorldRecord,
+    Downtime, Fault, NodeNo, Observer, ProcessStatus, RecordPayload, ServiceLog, Simulation, Site,
+    Subscription, View, World, WorldRecord,
 };
-use sim_node::{Bus, Flags, UnavailableCause};
+use sim_node::{Bus, ExceededLimit, Flags, Notice, UnavailableCause};
 
 /// How long a healthy cluster has to stay quiescent.
 const QUIESCENT_FOR: Span = Span::secs(2);
@@ -26,6 +28,8 @@ pub(super) struct ActivityMonitor {
     /// The outages that are going on, unless a record has arrived since they were computed.
     cached_outages: Option<Downtime>,
     pub(super) partitions_clients: bool,
+    /// The replicas that have exceeded a limit of their output buffer, until they are counted.
+    pub(super) dropped_replicas: Vec<(SocketAddr, ExceededLimit)>,
 }
 
 impl Observer for ActivityMonitor {
@@ -58,12 +62,20 @@ impl Observer for ActivityMonitor {
                 }
             }
             RecordPayload::Exited { node, .. } => self.terminating.retain(|&other| other != node),
+            RecordPayload::Notice {
+                notice: Notice::OutputLimitExceeded { ip, port, limit },
+                ..
+            } => self.dropped_replicas.push((SocketAddr::new(ip, port), limit)),
             _ => {}
         }
     }
 }
 
 impl ActivityMonitor {
+    pub(super) fn is_in_final_save(&self, world: &World, node: NodeNo) -> bool {
+        self.terminating.contains(&node) && world.status(node) == ProcessStatus::Blocked
+    }
+
     /// Returns true if the cluster has been quiet for long enough to rule out further changes.
     /// Time before `since` does not count.
     ///

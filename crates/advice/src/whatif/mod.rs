@@ -9,6 +9,7 @@
 //! clocks. Formatting is left to the `report` module.
 
 pub(crate) mod advice;
+pub(crate) mod data;
 pub(crate) mod faults;
 mod hints;
 pub(crate) mod names;
@@ -28,6 +29,7 @@ pub use crate::whatif::faults::group_arguments;
 pub use crate::whatif::pods::stalled_runs;
 pub use crate::whatif::prediction::Prediction;
 pub use crate::whatif::question::WhatifQuestion;
+pub(crate) use crate::whatif::question::node_timeout;
 pub use crate::whatif::targets::{Case, TargetKind};
 pub use crate::whatif::verdict::{FaultOutcome, NoRecoveryReason};
 pub(crate) use crate::whatif::verdict::{roles_at, without_eligible_replica};

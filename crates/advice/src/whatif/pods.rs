@@ -114,6 +114,19 @@ fn outage_if_safe(plan: &Plan, trial: &Trial) -> Option<Span> {
     Some(trial.outage(&shards).worst())
 }
 
+/// Returns the longest outage of any prediction with `settings`, unless one of them is unsafe.
+fn longest_outage_with(
+    runner: &TrialRunner<'_>,
+    predictions: &[&Prediction],
+    settings: &[PodSetting],
+) -> Option<Span> {
+    let mut longest = Span::ZERO;
+    for prediction in predictions {
+        longest = longest.max(outage_with(runner, prediction, settings)?);
+    }
+    Some(longest)
+}
+
 /// Simulates the fault with `settings` applied to every pod step. See [`outage_if_safe`].
 fn outage_with(
     runner: &TrialRunner<'_>,
@@ -132,9 +145,19 @@ fn outage_with(
     outage_if_safe(&plan, &trial)
 }
 
-/// Recommends pod settings that mitigate the fault, if any do. Simulates it with all settings, and
-/// then greedily drops those that make no difference.
+/// Recommends pod settings that mitigate the fault, if any do. For an unknown size, it prefers those
+/// that also work with a slow load.
 pub(super) fn advice(runner: &TrialRunner<'_>, prediction: &Prediction) -> Option<PodAdvice> {
+    let slow = prediction.slow_load.as_deref();
+    let for_both = slow.and_then(|slow| advice_for(runner, &[prediction, slow]));
+    for_both.or_else(|| advice_for(runner, &[prediction]))
+}
+
+/// Simulates the predictions of one fault with all settings, and then greedily drops those that make
+/// no difference.
+fn advice_for(runner: &TrialRunner<'_>, predictions: &[&Prediction]) -> Option<PodAdvice> {
+    let prediction = predictions.first()?;
+
     // Leave out the settings that the pods already have.
     let mut settings = PodSetting::ALL.to_vec();
     settings.retain(|setting| {
@@ -147,14 +170,15 @@ pub(super) fn advice(runner: &TrialRunner<'_>, prediction: &Prediction) -> Optio
     }
 
     // The baseline is `None` if the fault does lasting damage.
-    let baseline = outage_if_safe(&prediction.plan, &prediction.trial);
+    let mut outages = predictions.iter().map(|it| outage_if_safe(&it.plan, &it.trial));
+    let baseline = outages.try_fold(Span::ZERO, |longest, outage| Some(longest.max(outage?)));
     let is_harmless = baseline.is_some_and(|outage| outage <= TOLERANCE);
     if settings.is_empty() || is_harmless {
         return None;
     }
 
     // Unless they prevent lasting damage, the settings have to more than halve the outage.
-    let best_outage = outage_with(runner, prediction, &settings)?;
+    let best_outage = longest_outage_with(runner, predictions, &settings)?;
     if baseline.is_some_and(|outage| best_outage.times(2) >= outage) {
         return None;
     }
@@ -166,7 +190,9 @@ pub(super) fn advice(runner: &TrialRunner<'_>, prediction: &Prediction) -> Optio
         if without_setting.is_empty() {
             continue;
         }
-        let Some(outage) = outage_with(runner, prediction, &without_setting) else { continue };
+        let Some(outage) = longest_outage_with(runner, predictions, &without_setting) else {
+            continue;
+        };
         if outage <= best_outage + TOLERANCE {
             advice = PodAdvice { settings: without_setting, outage };
         }

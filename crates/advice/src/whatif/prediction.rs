@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use crate::remedy::{Action, CommandFormatter, FailoverOption, NodeAccess};
 use crate::settings::SettingsNotes;
 use crate::start::{Disconnection, Link, StartingState};
+use crate::whatif::data::DataSources;
 use crate::whatif::faults::{self, FaultTimes};
 use crate::whatif::outages::OUTAGE_TOLERANCE;
 use crate::whatif::question::WaitTimes;
@@ -61,6 +62,9 @@ pub struct Prediction {
     pub settings: SettingsNotes,
     pub(crate) cluster: ListedCluster,
     pub(crate) start: StartingState,
+    pub(crate) data_sources: DataSources,
+    /// The prediction for enough data to load slowly, if a server restarts and the size is unknown.
+    pub(crate) slow_load: Option<Box<Prediction>>,
 }
 
 /// A line of advice that the operator follows.
@@ -183,6 +187,13 @@ impl Prediction {
         run.map_or(self.plan.roster.address(node), |run| run.nodes[node.index()].address)
     }
 
+    /// Keeps the prediction for a slow load, unless a step of the faults fails with it.
+    fn set_slow_load(&mut self, slow: Prediction) {
+        if slow.trial.failure().is_none() {
+            self.slow_load = Some(Box::new(slow));
+        }
+    }
+
     /// Returns true if the fault only targets nodes that are already down.
     #[must_use]
     pub fn targets_only_down_nodes(&self) -> bool {
@@ -222,7 +233,14 @@ impl WhatifQuestion<'_> {
     ) -> Result<Prediction, Box<Rejected>> {
         let plan = self.plan()?;
         let trial = runner.run_with_early_stop(&plan, self.runs);
-        Ok(self.build_prediction(plan, trial))
+        let mut prediction = self.build_prediction(plan, trial);
+        // The faults may leave no time for a slow load within the limit of a run.
+        if let Some(question) = self.with_slow_load(&prediction)
+            && let Ok(slow) = question.predict_without_advice(runner)
+        {
+            prediction.set_slow_load(slow);
+        }
+        Ok(prediction)
     }
 
     /// Answers each case without advice. Of several equivalent cases, only the first is simulated.
@@ -269,7 +287,33 @@ impl WhatifQuestion<'_> {
             }
             predictions.push(self.build_prediction(plan, trial));
         }
+        self.add_slow_loads(cases, &mut predictions, runner);
         Ok(predictions)
+    }
+
+    /// Answers the cases again that depend on an unknown size, with a slow load.
+    fn add_slow_loads(
+        &self,
+        cases: &[Case],
+        predictions: &mut [Prediction],
+        runner: &TrialRunner<'_>,
+    ) {
+        let Some(question) = predictions.iter().find_map(|it| self.with_slow_load(it)) else {
+            return;
+        };
+        let mut repeated_cases = Vec::new();
+        let mut repeated = Vec::new();
+        for (case, prediction) in cases.iter().zip(predictions) {
+            if self.with_slow_load(prediction).is_some() {
+                repeated_cases.push(Case { name: case.name.clone(), faults: case.faults.clone() });
+                repeated.push(prediction);
+            }
+        }
+
+        let answers = question.predict_cases(&repeated_cases, runner).unwrap_or_default();
+        for (prediction, slow) in repeated.into_iter().zip(answers) {
+            prediction.set_slow_load(slow);
+        }
     }
 
     /// Summarises the simulated runs of `plan` as an answer, which has no advice yet.
@@ -298,6 +342,8 @@ impl WhatifQuestion<'_> {
             settings: SettingsNotes::default().with_ignored_directives(&plan, &self.cluster),
             cluster: self.cluster.clone(),
             start: self.starting_state(),
+            data_sources: self.data_sources(&plan),
+            slow_load: None,
             plan,
             trial,
         }

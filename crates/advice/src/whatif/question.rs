@@ -292,14 +292,22 @@ pub(super) struct WaitTimes {
 
 impl WaitTimes {
     pub(super) fn of(plan: &Plan) -> WaitTimes {
-        let timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.0);
-        let timeout = Span::millis(timeouts.max().unwrap_or_default().unsigned_abs());
+        let timeout = node_timeout(plan);
+        // A remedy must not find the servers that the faults restart still saving or loading.
+        let data = super::data::largest(plan).ballast;
+        let restart = data.save_time() + data.load_time();
         WaitTimes {
             partition: ceil_secs(timeout.times(2) + Span::secs(2)),
-            failover_wait: ceil_secs(timeout.times(2) + Span::secs(10)),
+            failover_wait: ceil_secs(timeout.times(2) + Span::secs(10) + restart),
             horizon: ceil_secs(timeout.times(6) + Span::secs(20)),
         }
     }
+}
+
+/// Returns the longest node timeout in the cluster.
+pub(crate) fn node_timeout(plan: &Plan) -> Span {
+    let timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.0);
+    Span::millis(timeouts.max().unwrap_or_default().unsigned_abs())
 }
 
 /// Returns the time at which a partition is healed, if the faults leave it open.

@@ -2,7 +2,7 @@
 //!
 //! Two faults on the same cluster are equivalent if some renumbering of the shards and of the
 //! replicas within each shard turns one into the other. The renumbering must preserve each node's
-//! role, its starting state, its `nofailover` flag and its part in every fault step, as well
+//! role, its starting state, its data, its `nofailover` flag and its part in every fault step, as well
 //! as the number of slots of each shard to within rounding. Addresses, IDs and epochs may differ:
 //! they only break ties, which the seeds vary anyway.
 
@@ -22,6 +22,8 @@ struct NodeSignature {
     is_absent: bool,
     nofailover: bool,
     has_aof: bool,
+    /// The size, the two speeds and the write rate.
+    data: (u64, u64, u64, Option<u64>),
     disconnection: Option<Disconnection>,
 }
 
@@ -81,6 +83,12 @@ fn node_signatures(plan: &Plan, start: &StartingState) -> Option<Vec<NodeSignatu
         is_absent: absent.contains(&node),
         nofailover: planned.config.replica_no_failover,
         has_aof: planned.config.appendonly,
+        data: (
+            planned.data.ballast.bytes,
+            planned.data.ballast.save_speed,
+            planned.data.ballast.load_speed,
+            planned.data.writes,
+        ),
         disconnection: start.disconnection(planned.address),
     });
     Some(signatures.collect())
@@ -125,6 +133,7 @@ impl Renumbering {
             heals: _,
             pods: _,
             lost_writes: _,
+            has_sampled_writes: _,
             started_healthy: _,
             partitions_clients: _,
             failure: _,

@@ -71,6 +71,7 @@ fn sim_man_serves_every_page() {
 const MENTIONED_TOPICS: &[(&str, &str)] = &[
     ("changelog", "Corrected results"),
     ("conditions", "nodes agree"),
+    ("data", "Data size and write rate"),
     ("faults", "before fsync"),
     ("findings", "Bugs outside the catalogue"),
     ("first-test", "Store a snapshot"),

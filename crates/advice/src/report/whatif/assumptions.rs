@@ -6,7 +6,7 @@ use std::io;
 use crate::report::whatif::words::{
     WrappingWriter, approx_duration, names, with_verb, write_labelled,
 };
-use crate::report::whatif::{pods, sides, start};
+use crate::report::whatif::{data, pods, sides, start};
 use crate::settings;
 use crate::whatif::{self, Prediction};
 
@@ -76,11 +76,8 @@ fn fault_assumptions(prediction: &Prediction) -> Vec<String> {
     if let Some(reboot) = prediction.reboot_time {
         assumed.push(format!("a reboot takes {}", approx_duration(reboot)));
     }
-    if prediction.has_restarts() {
-        assumed.push("data loads and saves instantly".to_owned());
-    } else if whatif::faults::stops_gracefully(&prediction.plan) {
-        assumed.push("data saves instantly".to_owned());
-    }
+    assumed.extend(data::figures(prediction, false));
+    assumed.extend(data::instant_data_assumption(prediction));
     if sides::is_partitioned(prediction)
         && !prediction.trial.results().iter().any(|run| run.partitions_clients)
     {

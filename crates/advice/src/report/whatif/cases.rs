@@ -119,7 +119,7 @@ impl Prediction {
     }
 
     /// Returns true if a process starts again after the fault.
-    pub(super) fn has_restarts(&self) -> bool {
+    pub(crate) fn has_restarts(&self) -> bool {
         if self.restarts_immediately {
             return true;
         }
@@ -132,18 +132,17 @@ impl Prediction {
         ever_absent.any(|node| !self.down.contains(node))
     }
 
-    pub(super) fn stalls(&self) -> bool {
+    pub(crate) fn stalls(&self) -> bool {
         pods::stalled_runs(&self.trial) > 0
     }
 
-    pub(super) fn loses_keys(&self) -> bool {
+    pub(crate) fn loses_keys(&self) -> bool {
         !self.trial.shards_losing_keys().is_empty()
     }
 
     /// Returns the longest node timeout in the cluster.
     pub(super) fn node_timeout(&self) -> Span {
-        let timeouts = self.plan.nodes.iter().map(|node| node.config.node_timeout.0);
-        Span::millis(timeouts.max().unwrap_or_default().unsigned_abs())
+        crate::whatif::node_timeout(&self.plan)
     }
 
     /// Returns true if the cluster only recovers once the failed nodes come back.
@@ -199,7 +198,9 @@ impl CaseTable<'_> {
         let out = &mut WrappingWriter { out, width };
         let predictions: Vec<&Prediction> =
             self.results.iter().map(|case| &case.prediction).collect();
-        let headline = self.headline() + &super::pods::stalled_cases(self.results);
+        let headline = self.headline()
+            + &super::pods::stalled_cases(self.results)
+            + &super::data::case_sentences(self.results);
         write_paragraph(out, &assumptions::with_caveats(headline, &predictions))?;
         writeln!(out)?;
 
@@ -493,7 +494,8 @@ fn describe_failovers(prediction: &Prediction) -> String {
     }
     let lost_writes = trial.lost_writes().median();
     if lost_writes > 0 {
-        return format!("{} writes lost", count(lost_writes));
+        let bound = if trial.undercounts_lost_writes() { " or more" } else { "" };
+        return format!("{}{bound} writes lost", count(lost_writes));
     }
 
     let promoted: Vec<NodeNo> =

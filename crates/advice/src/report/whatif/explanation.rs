@@ -201,7 +201,8 @@ impl WhatifReport<'_> {
         let Prediction { trial, affected_masters, .. } = self.prediction;
         let mut outcomes = affected_masters.iter().flat_map(|&shard| trial.outcomes(shard));
         if !affected_masters.is_empty() && outcomes.all(|outcome| outcome.promoted.is_some()) {
-            return write_labelled(out, "Why", &self.describe_promotions());
+            let text = self.describe_slow_restart() + &self.describe_promotions();
+            return write_labelled(out, "Why", &text);
         }
 
         let failovers = trial.runs_with_failover();

@@ -4,6 +4,7 @@
 mod advice;
 mod assumptions;
 mod cases;
+mod data;
 mod explanation;
 mod losses;
 mod pods;
@@ -68,8 +69,8 @@ impl WhatifReport<'_> {
         let out = &mut WrappingWriter { out, width };
         let highlighted = format!("does {HIGHLIGHT}NOT{HIGHLIGHT:#} recover");
         let predictions = [self.prediction];
-        let verdict = pods::stall_sentence(self.prediction) + &self.verdict() + &self.key_loss();
-        let verdict = width.wrap_paragraph(&assumptions::with_caveats(verdict, &predictions));
+        let verdict =
+            width.wrap_paragraph(&assumptions::with_caveats(self.headline(), &predictions));
         writeln!(out, "{}", verdict.replacen("does NOT recover", &highlighted, 1))?;
         if matches!(
             self.prediction.verdict,
@@ -84,6 +85,7 @@ impl WhatifReport<'_> {
         self.write_explanation(out)?;
         self.explain_write_failures(out)?;
         self.explain_key_loss(out)?;
+        self.explain_data(out)?;
         self.broken_links(out)?;
         self.reboot_note(listing, out)?;
         self.advice(out)?;
@@ -98,6 +100,14 @@ impl WhatifReport<'_> {
             out,
             &format!("Based on {runs}.{observed} Assumptions: {} (see --set).", assumed.join(", ")),
         )
+    }
+
+    /// Returns the verdict, together with any stall, loss of keys or looping resync.
+    fn outcome(&self) -> String {
+        pods::stall_sentence(self.prediction)
+            + &self.verdict()
+            + &self.key_loss()
+            + &self.resync_loop_sentence()
     }
 
     /// Returns the report's opening sentences, which state whether the cluster recovers.
@@ -224,6 +234,9 @@ impl WhatifReport<'_> {
         }
         if lost.median() == 0 {
             return String::new();
+        }
+        if self.prediction.trial.undercounts_lost_writes() {
+            return format!(" At least {} acknowledged writes are lost.", count(lost.median()));
         }
         format!(
             " {} acknowledged writes are lost (worst case {}).",
@@ -384,10 +397,11 @@ impl WhatifReport<'_> {
         if self.prediction.rollbacks() > 0 {
             return rows;
         }
+        let bound = if trial.undercounts_lost_writes() { "or more, " } else { "" };
         rows.push(ImpactRow {
             label: "acknowledged writes lost".to_owned(),
             values: PERCENTILES.map(|rank| count(trial.lost_writes().percentile(rank.into()))),
-            note: format!("at {} writes/s", count(self.question.rate)),
+            note: format!("{bound}at {} writes/s", count(self.question.rate)),
         });
         rows
     }

@@ -87,7 +87,8 @@ impl WhatifReport<'_> {
             return Vec::new();
         }
         let is_harmful = !options.keeps_volume || !self.prediction.trial.always_recovered();
-        let loads_data = options.keeps_volume && options.loading > Span::ZERO;
+        let has_size = !crate::whatif::data::largest(&self.prediction.plan).ballast.is_empty();
+        let loads_data = options.keeps_volume && has_size;
 
         let mut causes = Vec::new();
         if loads_data && options.readiness == Readiness::None {
@@ -262,10 +263,6 @@ fn describe_lifecycle(options: &PodOptions) -> Vec<String> {
         "a new pod is scheduled and started in {}",
         approx_duration(options.downtime)
     ));
-    if options.loading == Span::ZERO {
-        assumed.push("no loading time".to_owned());
-    }
-    assumed.push("no time for the final save".to_owned());
     assumed
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json as object};
 use crate::report::whatif::WhatifCaseResult;
 use crate::report::whatif::advice::checks;
 use crate::whatif::{
-    Advice, FaultOutcome, NoRecoveryReason, Prediction, SortedSample, names, pods,
+    Advice, FaultOutcome, NoRecoveryReason, Prediction, SortedSample, data, names, pods,
 };
 use sim_core::Span;
 use sim_runner::report::csv::write_row;
@@ -59,6 +59,20 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
         for statistic in super::sides::client_statistics(prediction) {
             record[statistic.field] = duration_stats_json(&statistic.times);
         }
+        if let Some(data) = data_json(prediction) {
+            record["data"] = data;
+        }
+        if let Some(slow) = &prediction.slow_load {
+            record["slow_load"] = object!({
+                "differs": prediction.differing_slow_load().is_some(),
+                "verdict": verdict_id(slow),
+                "runs": slow.trial.runs(),
+                "outage_us": duration_stats_json(&slow.trial.outage(&slow.affected_masters)),
+                "runs_losing_unsaved_writes": slow.rollbacks(),
+                "slots_losing_keys": slots(slow, &slow.trial.shards_losing_keys()),
+                "data": data_json(slow),
+            });
+        }
         write_json_line(out, &record)?;
     }
     Ok(())
@@ -98,6 +112,23 @@ pub fn csv(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
         write_row(out, labels.into_iter().chain(numbers.iter().map(u64::to_string)))?;
     }
     Ok(())
+}
+
+/// Returns the figures of the largest shard and their effect on replication, unless it is empty.
+fn data_json(prediction: &Prediction) -> Option<Value> {
+    let largest = data::largest(&prediction.plan);
+    if largest.ballast.is_empty() {
+        return None;
+    }
+    Some(object!({
+        "size": largest.ballast.bytes,
+        "writes": largest.write_rate().bytes_per_second,
+        "save_speed": largest.ballast.save_speed,
+        "load_speed": largest.ballast.load_speed,
+        "unsynced_us": duration_stats_json(&prediction.replica_gaps()),
+        "runs_with_resync_loop": prediction.runs_with_resync_loop(),
+        "undercounts_lost_writes": prediction.trial.undercounts_lost_writes(),
+    }))
 }
 
 fn verdict_id(prediction: &Prediction) -> &'static str {

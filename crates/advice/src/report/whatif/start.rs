@@ -36,6 +36,7 @@ pub(super) fn observations(prediction: &Prediction) -> Vec<String> {
             observed.push(aof_clause(has_aof, count, "node"));
         }
     }
+    observed.extend(super::data::figures(prediction, true));
     observed
 }
 

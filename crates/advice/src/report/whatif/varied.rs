@@ -46,7 +46,9 @@ impl VariedSettingTable<'_> {
             self.results.iter().map(|case| &case.prediction).collect();
         let Some(first) = predictions.first() else { return Ok(()) };
 
-        let headline = self.headline() + &super::pods::stalled_cases(self.results);
+        let headline = self.headline()
+            + &super::pods::stalled_cases(self.results)
+            + &super::data::case_sentences(self.results);
         write_paragraph(out, &assumptions::with_caveats(headline, &predictions))?;
 
         let value_width = self.write_header(&affected_heading(first, &predictions), out)?;
