@@ -305,7 +305,8 @@ pub(super) enum PageEventKind {
         from: Option<u32>,
         to: Option<u32>,
     },
-    /// A real server logged an event, or exited abnormally.
+    /// An event that only has a caption: a stage of a long save, load or resync, or a real server's
+    /// log line or abnormal exit.
     Observed {
         node: u32,
         kind: &'static str,

@@ -52,7 +52,9 @@ impl InitialPageState {
 /// Returns the index of the first event to display. Events at exactly `zero` are skipped if they
 /// precede the fault or command.
 pub(super) fn first_shown_index(trace: &Trace<'_>, zero: Time) -> usize {
-    let is_action = |event: &TraceEvent| event.is_external() || event.kind.is_start_or_exit();
+    let is_action = |event: &TraceEvent| {
+        event.is_external() || event.kind.is_start_or_exit() || event.kind.is_about_task()
+    };
     let is_first = |event: &TraceEvent| event.at > zero || event.at == zero && is_action(event);
     trace.events.iter().position(is_first).unwrap_or(trace.events.len())
 }

@@ -125,6 +125,16 @@ impl PageEventConverter<'_> {
             EventKind::StaleAddresses { .. } => {
                 Some(PageEventKind::Fault { text: self.line(index, |_| true)?.to_owned() })
             }
+            EventKind::Notice(node, _) if event.kind.is_about_task() => {
+                let mut rows = self.timeline.rows.iter();
+                let row = rows.find(|row| row.described_events.contains(&index))?;
+                Some(PageEventKind::Observed {
+                    node: node.0,
+                    kind: row.content.kind(),
+                    text: row.text.clone(),
+                    log: Vec::new(),
+                })
+            }
             EventKind::Notice(node, notice) => self.notice(event, node.0, notice),
             EventKind::Observed(node, ref observation) => Some(PageEventKind::Observed {
                 node: node.0,

@@ -59,8 +59,9 @@ pub use crate::effect::differences::ReachedDifferences;
 pub use crate::effect::key_log::{DropCause, KeyEvent, KeyLog, KeyName, WriteOrigin};
 pub use crate::effect::memory::{ByteSize, DEFAULT_MEMORY_BUDGET, MemoryExceeded, MemoryLedger};
 pub use crate::effect::notice::{
-    AdminCommand, ClusterSettings, Coverage, FailEvidence, ManualFailoverKind, ManualFailoverStage,
-    NodeRole, PfailReason, PromotionBasis, SwitchCause, SyncFailure, VoteDenial,
+    AdminCommand, ClusterSettings, Coverage, DataTask, FailEvidence, ManualFailoverKind,
+    ManualFailoverStage, NodeRole, PfailReason, PromotionBasis, SwitchCause, SyncFailure,
+    TaskStage, VoteDenial,
 };
 pub use crate::effect::prediction::{PredictedChange, PredictedWrite, PredictionRequests};
 pub use crate::effect::{

@@ -122,6 +122,12 @@ impl WatchedRun<'_> {
         if let Some(wait) = Outage::phase_kind_at(&self.outages, playback.now()) {
             sentences.push(self.status(StatusMessage::Phase(wait)));
         }
+        // The phase may already describe a task.
+        for status in self.trace.task_statuses(playback.now(), &self.timeline.names) {
+            if !sentences.iter().any(|sentence| sentence.contains(status.trim_end_matches('.'))) {
+                sentences.push(status);
+            }
+        }
         sentences.extend(service.describe_partitions(&self.timeline.names));
         bullets(&sentences, columns)
     }

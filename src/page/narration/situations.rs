@@ -86,6 +86,7 @@ fn change_points(
     }
     times.extend(context.handovers.iter().map(|period| period.to + 1));
     times.extend(context.timeouts.keys().map(|&(_, at)| at));
+    times.extend(context.source.trace.task_times().iter().map(|time| time.0));
     for phase in context.source.outages.iter().flat_map(|outage| &outage.phases) {
         times.extend([phase.from.0, phase.to.0]);
     }
@@ -159,7 +160,9 @@ impl SituationWriter<'_> {
             return Situation { is_unnoticed: true, ..self.awaiting_pong(what) };
         }
 
-        let fault = self.fault();
+        let source = self.run.source;
+        let tasks = source.trace.task_statuses(Time(self.now), &source.timeline.names);
+        let fault = format!("{} {}", self.fault(), tasks.join(" ")).trim().to_owned();
         if let Some(period) = self.run.handovers_in(self.now, self.now) {
             let reason =
                 self.run.formatter.explain(Explanation::HandoverDowntime(Span(period.longest_gap)));

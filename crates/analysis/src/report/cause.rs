@@ -27,6 +27,8 @@ use sim_scenario::step::{Step, WorkloadOperand};
 
 /// The longest time between a change and its notice, which waits until nodes.conf is saved.
 const NOTICE_DELAY: Span = Span::secs(1);
+/// The number of unfinished saves, loads and resyncs that are listed.
+const TASKS_MAX: usize = 3;
 
 /// Returns the lines to print after the error of a simulated run. They are empty if the error is
 /// not that of an assertion, or if nothing more is known.
@@ -66,6 +68,7 @@ pub fn describe_run(plan: &Plan, seed: Seed, width: Width) -> String {
         text += &WhyReport { question: "", answer: &answer }.summary("cause: ", width);
     } else {
         text += &describe_failed_syncs(plan, &assertion, width);
+        text += &describe_unfinished_tasks(plan, &options, &assertion, width);
     }
     if may_be_redirected_to_dead_node(&assertion) {
         let retries = "if a redirection leads to a dead node, the step retries for about 5s and \
@@ -83,14 +86,7 @@ pub fn describe_run(plan: &Plan, seed: Seed, width: Width) -> String {
 /// Returns a line for each reason why replicas could not sync when the assertion failed. It is the
 /// cause if the assertion is about the link of such a replica, and otherwise only a note.
 fn describe_failed_syncs(plan: &Plan, assertion: &FailedAssertion, width: Width) -> String {
-    let mut awaited: &[NodeNo] = &[];
-    if let Step::ExpectReply(query) | Step::WaitReply(query, _) = &assertion.step.step
-        && query.field.as_deref() == Some(MASTER_LINK)
-        && let QueryTarget::Nodes(nodes) = &query.target
-    {
-        awaited = nodes;
-    }
-
+    let awaited = awaited_replicas(&assertion.step.step);
     let names = DisplayNames::with_prefix(&plan.roster);
     let mut remaining = assertion.sync_failures.clone();
     let mut text = String::new();
@@ -103,6 +99,43 @@ fn describe_failed_syncs(plan: &Plan, assertion: &FailedAssertion, width: Width)
         text += &width.wrap_hanging(if is_cause { "cause: " } else { "note: " }, &line);
     }
     text
+}
+
+/// Returns a line for each node that was still saving, loading or trying to sync when the assertion
+/// failed. As with failed syncs, it is the cause only for an assertion about that node's link.
+fn describe_unfinished_tasks(
+    plan: &Plan,
+    options: &Options,
+    assertion: &FailedAssertion,
+    width: Width,
+) -> String {
+    let has_writes = plan.nodes.iter().any(|node| node.data.writes.is_some());
+    if plan.restart_time() == Span::ZERO && !has_writes {
+        return String::new();
+    }
+
+    let awaited = awaited_replicas(&assertion.step.step);
+    let trace = Trace::of(plan, options, &mut Silence);
+    let mut tasks = trace.unfinished_tasks(&DisplayNames::with_prefix(&plan.roster));
+    tasks.sort_unstable_by_key(|(node, _)| (!awaited.contains(node), *node));
+
+    let mut text = String::new();
+    for (node, clause) in tasks.iter().take(TASKS_MAX) {
+        text +=
+            &width.wrap_hanging(if awaited.contains(node) { "cause: " } else { "note: " }, clause);
+    }
+    text
+}
+
+/// Returns the nodes whose replication link a step is about.
+fn awaited_replicas(step: &Step) -> &[NodeNo] {
+    if let Step::ExpectReply(query) | Step::WaitReply(query, _) = step
+        && query.field.as_deref() == Some(MASTER_LINK)
+        && let QueryTarget::Nodes(nodes) = &query.target
+    {
+        return nodes;
+    }
+    &[]
 }
 
 /// Returns a step before which the script has to wait, for the assertion to pass.

@@ -25,11 +25,11 @@ pub(super) fn write_lines(
         return writeln!(f, "whether keys were lost is unknown");
     }
     let names = DisplayNames::with_prefix(&plan.roster);
-    let totals = data_loss::problems(data, &names);
+    let totals = data_loss::problems(data, plan, &names);
     let Some((headline, other_totals)) = totals.split_first() else { return Ok(()) };
 
     writeln!(f, "{headline}")?;
-    for (event, text) in data_loss::events(data, &names) {
+    for (event, text) in data_loss::events(data, plan, &names) {
         // A timeline counts from the first fault, whose time of day is in its heading.
         let elapsed = Span(event.at.0);
         let time_of_day = format_time_of_day(plan.header.start + elapsed);

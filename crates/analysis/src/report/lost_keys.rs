@@ -33,7 +33,7 @@ impl ReportedLosses {
         }
 
         let keys = BTreeSet::from_iter(world.key_losses().flat_map(|group| &group.keys));
-        Some(format!("{}; `sim timeline` shows when and why", data_loss::keys_lost(keys.len())))
+        Some(format!("{}; `sim timeline` shows when and why", data_loss::keys_lost(&keys, plan)))
     }
 
     fn covers(&self, group: &LostKeyGroup, plan: &Plan) -> bool {
@@ -46,7 +46,8 @@ impl ReportedLosses {
             group.event.zip(self.last_report).is_some_and(|(event, report)| event.at <= report);
         let has_other_writers =
             !plan.recording.is_empty() || plan.steps.iter().any(|planned| planned.step.may_write());
-        precedes_report && !has_other_writers
+        let has_initial_data = plan.nodes.iter().any(|node| !node.data.ballast.is_empty());
+        precedes_report && !has_other_writers && !has_initial_data
     }
 }
 

@@ -75,7 +75,7 @@ pub fn captions(trace: &Trace<'_>) -> Vec<PlaybackCaption> {
     remove_repeated_labels(&mut captions);
 
     captions.extend(loss_captions(trace, &names, annotations.time_origin(trace)));
-    captions.extend(data_loss::captions(&trace.data, &names));
+    captions.extend(data_loss::captions(&trace.data, trace.plan, &names));
     if trace.is_real() {
         // The causes were inferred from incomplete evidence.
         for caption in &mut captions {

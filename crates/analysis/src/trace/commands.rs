@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::trace::EventKind;
 use sim_engine::NodeNo;
-use sim_node::{Exit, Notice};
+use sim_node::{DataTask, Exit, Notice};
 use sim_runner::{CliStart, Job, PodChange};
 use sim_scenario::step::{CliRunMode, RedisCli};
 
@@ -126,7 +126,11 @@ impl RunningCli {
                 .admin_command()
                 .is_some_and(|sent| discriminant(&sent) == discriminant(order)),
             EventKind::Notice(_, Notice::DebugSleep(_)) => self.is_named("debug"),
-            EventKind::Exited(_, Some(Exit::Shutdown)) => {
+            EventKind::Notice(_, Notice::Task(DataTask::Save, _)) => {
+                self.is_named("save") || self.is_named("debug")
+            }
+            EventKind::Exited(_, Some(Exit::Shutdown))
+            | EventKind::Notice(_, Notice::Task(DataTask::FinalSave, _)) => {
                 self.is_named("shutdown") || self.is_named("debug")
             }
             // A server can crash on any command.

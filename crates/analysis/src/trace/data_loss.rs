@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::trace::clients::ClientRow;
 use crate::trace::dual_masters::DualMasterPeriod;
-use crate::trace::format::{DisplayNames, NAMED_NODES_MAX, join, slots_phrase, verb};
+use crate::trace::format::{DisplayNames, NAMED_NODES_MAX, capitalize, join, slots_phrase, verb};
 use crate::trace::formatter::{self, describe_loss};
+use crate::trace::shard_data::ShardDatasets;
 use crate::trace::writes::LostScriptWrite;
 use crate::trace::{PlaybackCaption, Trace};
 use sim_core::{Span, Time};
@@ -15,33 +16,37 @@ use sim_engine::{
 use sim_node::{DropCause, KeyName};
 use sim_runner::report::count;
 use sim_scenario::escape::Escaped;
+use sim_scenario::plan::Plan;
 
 /// Losses within this time count as one, as when a master restarts empty and its replica resyncs.
 const LOSS_MERGE_WINDOW: Span = Span::secs(2);
 
 /// Returns a sentence each about the lost, the stranded and the unknown keys, if there are any.
 #[must_use]
-pub(crate) fn problems(data: &DataRecord, names: &DisplayNames) -> Vec<String> {
+pub(crate) fn problems(data: &DataRecord, plan: &Plan, names: &DisplayNames) -> Vec<String> {
     let mut sentences = Vec::new();
 
-    let lost = data.lost().len();
-    if lost > 0 {
+    let lost = data.lost();
+    if !lost.is_empty() {
         let is_explained = data.losses.iter().all(|group| group.event.is_some());
         let caveat = if is_explained { "" } else { "; the time and cause are unknown" };
-        sentences.push(keys_lost(lost) + caveat);
+        sentences.push(keys_lost(&lost, plan) + caveat);
     }
 
     let stranded = data.stranded.len();
     if stranded > 0 {
         let nodes: Vec<NodeNo> = data.stranded_on.keys().copied().collect();
-        sentences.push(format!(
-            "{} in {} {} stranded on {}, where the cluster does not serve {}",
-            keys(stranded),
-            slots_phrase(&slots_of_keys(&data.stranded)),
-            verb(stranded, "ends up", "end up"),
-            names.list(&nodes),
-            verb(stranded, "it", "them"),
-        ));
+        let place = format!("stranded on {}, where the cluster does not serve", names.list(&nodes));
+        sentences.push(match ShardDatasets::among(&BTreeSet::from_iter(&data.stranded), plan) {
+            Some(shards) => shards.describe(&format!("ends up {place} it")),
+            None => format!(
+                "{} in {} {} {place} {}",
+                keys(stranded),
+                slots_phrase(&slots_of_keys(&data.stranded)),
+                verb(stranded, "ends up", "end up"),
+                verb(stranded, "it", "them"),
+            ),
+        });
     }
 
     let unknown = data.unknown.len();
@@ -54,7 +59,8 @@ pub(crate) fn problems(data: &DataRecord, names: &DisplayNames) -> Vec<String> {
 /// Summarises the fate of a run's keys and writes. Returns `None` if the run had no keys.
 #[must_use]
 pub(crate) fn summary(trace: &Trace<'_>, names: &DisplayNames) -> Option<String> {
-    let mut sentences = problems(&trace.data, names);
+    let problems = problems(&trace.data, trace.plan, names);
+    let mut sentences = Vec::from_iter(problems.iter().map(|problem| capitalize(problem)));
 
     // A key can survive with an older value, so "no keys were lost" alone would mislead.
     sentences.extend(lost_writes(trace, names));
@@ -111,7 +117,9 @@ pub fn lost_write_count(trace: &Trace<'_>) -> usize {
 /// Returns the time and the description of the first loss of keys, or else of writes.
 #[must_use]
 pub fn first_loss(trace: &Trace<'_>, names: &DisplayNames) -> Option<(Time, String)> {
-    if let Some((event, text)) = events(&trace.data, names).min_by_key(|(event, _)| event.at) {
+    if let Some((event, text)) =
+        events(&trace.data, trace.plan, names).min_by_key(|(event, _)| event.at)
+    {
         return Some((event.at, text));
     }
     if let Some(row) = write_rows(trace, names).into_iter().next() {
@@ -294,19 +302,21 @@ pub(super) fn write_rows(trace: &Trace<'_>, names: &DisplayNames) -> Vec<ClientR
 /// Returns each loss whose event is known, with its description.
 pub(crate) fn events<'a>(
     data: &'a DataRecord,
+    plan: &'a Plan,
     names: &'a DisplayNames,
 ) -> impl Iterator<Item = (LossEvent, String)> {
     data.losses.iter().filter_map(|group| {
         let event = group.event?;
-        Some((event, describe(group, event, names)))
+        Some((event, describe(group, event, plan, names)))
     })
 }
 
 pub(super) fn rows<'a>(
     data: &'a DataRecord,
+    plan: &'a Plan,
     names: &'a DisplayNames,
 ) -> impl Iterator<Item = ClientRow> {
-    events(data, names).map(|(event, text)| ClientRow {
+    events(data, plan, names).map(|(event, text)| ClientRow {
         at: event.at,
         until: event.at,
         kind: "loses-keys",
@@ -316,9 +326,10 @@ pub(super) fn rows<'a>(
 
 pub(super) fn captions<'a>(
     data: &'a DataRecord,
+    plan: &'a Plan,
     names: &'a DisplayNames,
 ) -> impl Iterator<Item = PlaybackCaption> {
-    events(data, names).map(|(event, text)| PlaybackCaption {
+    events(data, plan, names).map(|(event, text)| PlaybackCaption {
         at: event.at,
         text,
         cause: None,
@@ -328,7 +339,15 @@ pub(super) fn captions<'a>(
 }
 
 /// Describes a loss of keys, and how the node with the last copy dropped that copy.
-pub(super) fn describe(group: &LostKeyGroup, event: LossEvent, names: &DisplayNames) -> String {
+pub(super) fn describe(
+    group: &LostKeyGroup,
+    event: LossEvent,
+    plan: &Plan,
+    names: &DisplayNames,
+) -> String {
+    if let Some(shards) = ShardDatasets::among(&BTreeSet::from_iter(&group.keys), plan) {
+        return format!("{}: {}", shards.describe("is lost"), describe_last_copy(event, names));
+    }
     format!(
         "{} in {} {} lost: {}",
         keys(group.keys.len()),
@@ -366,8 +385,11 @@ pub fn describe_last_copy(event: LossEvent, names: &DisplayNames) -> String {
 }
 
 /// Returns a clause such as "14 keys were lost".
-pub(crate) fn keys_lost(number: usize) -> String {
-    format!("{} {} lost", keys(number), verb(number, "was", "were"))
+pub(crate) fn keys_lost(lost: &BTreeSet<&KeyName>, plan: &Plan) -> String {
+    match ShardDatasets::among(lost, plan) {
+        Some(shards) => shards.describe("was lost"),
+        None => format!("{} {} lost", keys(lost.len()), verb(lost.len(), "was", "were")),
+    }
 }
 
 pub(super) fn keys(number: usize) -> String {

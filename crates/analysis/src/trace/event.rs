@@ -4,7 +4,7 @@ use crate::trace::{Observation, ScriptInput};
 use sim_core::{EventId, Time};
 use sim_engine::{Fault, NodeNo, RecordPayload, View};
 use sim_node::config::Mode;
-use sim_node::{Exit, Notice};
+use sim_node::{DataTask, Exit, Notice, TaskStage};
 
 /// A recorded event.
 #[derive(Debug, Clone)]
@@ -109,6 +109,23 @@ impl EventKind {
             EventKind::Notice(_, Notice::AdminCommandReceived(_) | Notice::DebugSleep(_))
                 | EventKind::Crashed(_)
                 | EventKind::Exited(_, Some(Exit::Shutdown))
+        ) || self.is_save_start()
+    }
+
+    /// Returns true for a stage of a long save, load or resync, or an exceeded output buffer limit.
+    #[must_use]
+    pub fn is_about_task(&self) -> bool {
+        matches!(self, EventKind::Notice(_, Notice::Task(..) | Notice::OutputLimitExceeded { .. }))
+    }
+
+    /// Returns true if a node starts a long save in the foreground.
+    pub(super) fn is_save_start(&self) -> bool {
+        matches!(
+            self,
+            EventKind::Notice(
+                _,
+                Notice::Task(DataTask::Save | DataTask::FinalSave, TaskStage::Started)
+            )
         )
     }
 

@@ -37,9 +37,11 @@ mod service_recorder;
 mod service_snapshot;
 pub mod service_text;
 mod shard;
+mod shard_data;
 mod stale_addresses;
 mod stalls;
 pub mod summary;
+mod tasks;
 pub(crate) mod timeline;
 pub mod why;
 pub(crate) mod writes;
@@ -66,6 +68,7 @@ pub use crate::trace::row::Occupant;
 pub use crate::trace::service_recorder::ServiceRecorder;
 pub use crate::trace::service_snapshot::{ServiceSnapshot, ShardState};
 pub use crate::trace::shard::QuorumCount;
+pub use crate::trace::tasks::{SyncSetback, TaskPeriod};
 pub use crate::trace::timeline::{
     MasterCount, RowContent, Shard, StartKind, StopCause, Timeline, TimelineRow,
 };
@@ -83,6 +86,7 @@ use crate::trace::key_samples::KeySampler;
 use crate::trace::operations::Operations;
 use crate::trace::recorder::{Recorder, ScriptRecorder};
 use crate::trace::shard::{Failover, FailureHistory};
+use crate::trace::tasks::TaskHistory;
 use crate::trace::writes::ScriptWrites;
 use sim_core::{GroupIx, Ids, NodeId, NodeIx, SlotSet, Time};
 use sim_engine::{
@@ -138,6 +142,7 @@ pub struct Trace<'a> {
     real_servers: Option<String>,
     reschedulings: BTreeMap<usize, Rescheduling>,
     impairments: ImpairmentIndex,
+    tasks: TaskHistory,
     failures: FailureHistory,
     script_writes: ScriptWrites,
     /// The open slots of the nodes that run at the end.
@@ -317,6 +322,7 @@ impl<'a> Trace<'a> {
             node_lists: recorder.node_lists,
             real_servers: recorder.real_servers,
             reschedulings: recorder.reschedulings.by_event,
+            tasks: TaskHistory::default(),
             failures: FailureHistory::default(),
             script_writes: ScriptWrites::default(),
             open_slots: recorder.service.open_slots(),
@@ -324,6 +330,7 @@ impl<'a> Trace<'a> {
             dual_master_periods: OnceLock::new(),
         };
 
+        trace.tasks = TaskHistory::of(&trace);
         // The service on the majority side depends on which masters the majority gave up.
         trace.failures = FailureHistory::of(&trace);
         trace.service =

@@ -9,7 +9,7 @@ use crate::trace::quorum::Quorum;
 use crate::trace::service_snapshot::{ServiceSnapshot, ShardState};
 use crate::trace::timeline::Shard;
 use crate::trace::timeline::annotations::slots_of;
-use crate::trace::{EventKind, Observation, Trace};
+use crate::trace::{EventKind, Observation, TaskPeriod, Trace};
 use sim_core::{Millis, SlotSet, Span, Time};
 use sim_engine::{Fault, NodeNo, NodeView, View};
 use sim_node::{Access, Exit, NodeRole, Notice};
@@ -194,11 +194,13 @@ impl<'s> Playback<'s> {
         self.view.node(node)
     }
 
-    /// Returns true if a node is running, and is neither paused nor blocked by DEBUG SLEEP.
+    /// Returns true if a node is running, and is neither paused nor blocked by DEBUG SLEEP, a save or
+    /// the load at its start.
     #[must_use]
     pub fn is_responsive(&self, node: NodeNo) -> bool {
         self.node(node).is_responsive()
             && self.wake_times.get(&node).is_none_or(|&at| at <= self.now)
+            && self.trace.tasks.silencing(node, self.applied_events).is_none()
     }
 
     /// Returns the reason why a node is not responding, or `None` if the node is responsive.
@@ -209,7 +211,10 @@ impl<'s> Playback<'s> {
         }
         match self.down.get(&node) {
             Some(&reason) => Some(reason),
-            None if self.node(node).is_responsive() => Some("blocked"),
+            None if self.node(node).is_responsive() => {
+                let task = self.trace.tasks.silencing(node, self.applied_events);
+                Some(task.map_or("blocked", TaskPeriod::phase_name))
+            }
             None => Some("not started"),
         }
     }

@@ -1,9 +1,9 @@
 //! The structured content of a timeline row, before it is turned into text.
 
-use crate::trace::Observation;
+use crate::trace::{Observation, TaskPeriod};
 use sim_core::{Millis, SlotSet};
 use sim_engine::{Fault, NodeNo};
-use sim_node::{AdminCommand, Coverage, Epoch, SyncFailure, VoteDenial};
+use sim_node::{AdminCommand, Coverage, DataTask, Epoch, ExceededLimit, SyncFailure, VoteDenial};
 
 /// The content of a timeline row. Nodes are listed in the order in which they acted.
 #[derive(Debug, Clone, PartialEq)]
@@ -123,6 +123,18 @@ pub enum RowContent {
     MasterChanged(Vec<NodeNo>, NodeNo),
     /// The syncs of replicas start to fail.
     SyncFailed(Vec<NodeNo>, SyncFailure),
+    /// A node starts a long save, load or full resync.
+    TaskStarted(TaskPeriod),
+    /// A node finishes or abandons such a task.
+    TaskEnded(TaskPeriod),
+    /// A master disconnects a replica whose output buffer has exceeded a limit.
+    ReplicaDropped {
+        master: NodeNo,
+        replica: Option<NodeNo>,
+        limit: ExceededLimit,
+        /// The index of the first such event since the replica was last synced.
+        first_drop: usize,
+    },
     /// A replica migrates to an orphaned master.
     ReplicaMigrated {
         node: NodeNo,
@@ -246,6 +258,17 @@ impl RowContent {
             RowContent::Promoted { .. } => "takes-over",
             RowContent::MasterChanged(..) => "follows",
             RowContent::SyncFailed(..) => "fails-to-sync",
+            RowContent::TaskStarted(period) => match period.task {
+                DataTask::Save | DataTask::FinalSave => "saves",
+                DataTask::StartupLoad => "loads",
+                DataTask::Resync => "resyncs",
+            },
+            RowContent::TaskEnded(period) => match period.task {
+                DataTask::Save | DataTask::FinalSave => "ends-save",
+                DataTask::StartupLoad => "ends-load",
+                DataTask::Resync => "ends-resync",
+            },
+            RowContent::ReplicaDropped { .. } => "drops-replica",
             RowContent::ReplicaMigrated { .. } => "migrates",
             RowContent::FailCleared { .. } => "clears",
             RowContent::WritesPaused(..) => "yields",

@@ -333,6 +333,7 @@ impl NodeView {
             | Notice::SlotsDiscarded { .. }
             | Notice::Stalled(_)
             | Notice::DebugSleep(_)
+            | Notice::Task(..)
             | Notice::AdminCommandReceived(_)
             | Notice::AdminCommandSucceeded(_)
             | Notice::EndOfBatch => {}

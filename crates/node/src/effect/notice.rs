@@ -199,6 +199,8 @@ pub enum Notice {
     Stalled(Millis),
     /// The process is about to block for this long because of `DEBUG SLEEP`.
     DebugSleep(Span),
+    /// A save, a load or a full resync has reached a stage. Tasks under a second are not reported.
+    Task(DataTask, TaskStage),
     /// Admin command received. The notices that follow describe its effects.
     AdminCommandReceived(AdminCommand),
     /// Admin command succeeded.
@@ -224,11 +226,37 @@ impl Notice {
                 | Notice::Settings(_)
                 | Notice::Stalled(_)
                 | Notice::DebugSleep(_)
+                | Notice::Task(..)
                 | Notice::AdminCommandReceived(_)
                 | Notice::AdminCommandSucceeded(_)
                 | Notice::EndOfBatch
         )
     }
+}
+
+/// Work on the whole dataset, whose length depends on its size.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DataTask {
+    /// A save in the foreground, such as SAVE.
+    Save,
+    /// The save before a shutdown.
+    FinalSave,
+    StartupLoad,
+    /// A full resync on the replica, from the master's fork to the end of the load.
+    Resync,
+}
+
+/// The progress of a [`DataTask`]. An exit ends a task without a notice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TaskStage {
+    Started,
+    /// A resync has begun to load.
+    Loading {
+        /// True if the RDB is loaded while it arrives.
+        is_streamed: bool,
+    },
+    Finished,
+    Aborted,
 }
 
 /// An administrative `CLUSTER` command that changes a node's view or role (§9).

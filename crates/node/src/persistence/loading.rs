@@ -12,7 +12,9 @@ use std::sync::Arc;
 use crate::Node;
 use crate::config::DisklessLoad;
 use crate::effect::key_log::DropCause;
+use crate::effect::notice::{DataTask, TaskStage};
 use crate::effect::{Ctx, Effect, KnownDifference, LinkEnd, LinkId, LinkLoss};
+use crate::persistence::task_notices::report_task;
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
 use sim_core::text::number::percentage;
 use sim_core::{ByRelease, Since, Span, Wall};
@@ -179,6 +181,7 @@ impl Node {
         {
             ctx.out.known_differences.note(KnownDifference::ResumedDatabase);
         }
+        report_task(ctx, DataTask::StartupLoad, TaskStage::Started, dump.ballast.load_time());
         self.begin_loading(ctx, dump, LoadSource::File, LoadPurpose::Startup);
     }
 
@@ -197,6 +200,7 @@ impl Node {
             None => LoadSource::File,
         };
         self.log_rdb_metadata(ctx, &dump.keys);
+        self.report_resync(ctx, TaskStage::Loading { is_streamed: arrived.is_some() });
         self.begin_loading(ctx, dump, source, LoadPurpose::FullResync { link, position });
 
         // Clients only notice a load that takes more than one step.
@@ -398,9 +402,12 @@ impl Node {
         match loading.purpose {
             LoadPurpose::Startup => {
                 let total_time = Span::micros(ctx.now.0 - loading.started.0) + last_part_time;
+                let load_time = loading.dump.ballast.load_time();
+                report_task(ctx, DataTask::StartupLoad, TaskStage::Finished, load_time);
                 self.finish_startup_load(ctx, &loading.dump, total_time);
             }
             LoadPurpose::FullResync { link, position } => {
+                self.report_resync(ctx, TaskStage::Finished);
                 ctx.out.key_log.record_replacement(DropCause::FullResync, || loading.previous_keys);
                 let has_same_master = self.replication.upstream.link() == Some(link);
                 if has_same_master {
@@ -421,6 +428,7 @@ impl Node {
     fn abort_loading(&mut self, ctx: &mut Ctx<'_>) {
         let Some(loading) = self.loading.take() else { return };
 
+        self.report_resync(ctx, TaskStage::Aborted);
         let offset = loading.progress().bytes;
         warning!(self, ctx, "Short read or OOM loading DB. Unrecoverable error, aborting now.");
         warning!(

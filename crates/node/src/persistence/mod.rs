@@ -9,3 +9,4 @@ mod existing_data;
 mod files;
 pub(crate) mod loading;
 pub(crate) mod storage;
+mod task_notices;

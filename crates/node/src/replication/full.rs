@@ -228,12 +228,13 @@ impl Node {
         position: ReplicationPosition,
     ) {
         let output = OutputBuffer::from_snapshot(position.offset, self.replica_buffer_capacity());
+        let is_long = self.has_long_resync();
         let replica = &mut self.replication.replicas[index];
         debug_assert_eq!(replica.stage, ReplicaStage::WaitSave, "the sync has already started");
         replica.output = output;
         replica.stage = ReplicaStage::Saving(position);
         self.replication.history.select_pending = true;
-        replica.send(ctx, ReplMessage::FullResync(position));
+        replica.send(ctx, ReplMessage::FullResync { position, is_long });
     }
 
     /// Disconnects the replicas that were waiting on a save that was killed, so that they retry.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::clients::command::{NO_PASSWORD_CONFIGURED, NOT_AUTHENTICATED};
 use crate::config::Config;
-use crate::effect::notice::SyncFailure;
+use crate::effect::notice::{SyncFailure, TaskStage};
 use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
 use crate::replication::downstream::WRONG_MASTER_ERROR;
 use crate::replication::upstream::{HandshakeStep, MasterLinkState, link_error_text};
@@ -351,7 +351,12 @@ impl Node {
 
         match *reply {
             ReplMessage::Continue(id) => self.continue_stream(ctx, link, id),
-            ReplMessage::FullResync(position) => self.await_rdb(ctx, link, position, has_channel),
+            ReplMessage::FullResync { position, is_long } => {
+                self.report_resync(ctx, TaskStage::Aborted);
+                self.replication.is_in_long_resync = is_long;
+                self.report_resync(ctx, TaskStage::Started);
+                self.await_rdb(ctx, link, position, has_channel);
+            }
             // The master offers an RDB channel. `+FULLRESYNC` follows once its save has started.
             ReplMessage::Status(_) if supports_channel && !has_channel => {
                 notice!(self, ctx, "PSYNC is not possible, initialize RDB channel.");

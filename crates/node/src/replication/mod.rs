@@ -75,6 +75,8 @@ pub struct Replication {
     has_stale_offset: bool,
     /// The reason why the syncs with the current master fail. Only observers read this.
     pub sync_failure: Option<SyncFailure>,
+    /// True during a full resync whose stages are reported to observers.
+    pub(crate) is_in_long_resync: bool,
     /// The replication position when the master link was lost. It is kept for a partial resync.
     cached_master: Option<ReplicationPosition>,
     /// The replication IDs, offset and backlog.
@@ -129,6 +131,7 @@ impl Replication {
             has_dropped_writes: false,
             has_stale_offset: false,
             sync_failure: None,
+            is_in_long_resync: false,
             cached_master: None,
             history: ReplicationHistory::new(&mut rng),
             pending_replicas: BTreeMap::new(),

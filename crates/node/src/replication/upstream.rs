@@ -270,6 +270,7 @@ impl Node {
         let master = self.master_term().upper;
         notice!(self, ctx, "{verb} to {master} {}:{}{suffix}", to.ip_text(), to.port);
 
+        self.report_lost_transfer(ctx);
         self.replication.early_stream.clear();
         let link = ctx.out.new_link();
         ctx.out.effects.push(Effect::ReplConnect { link, to });
@@ -298,6 +299,7 @@ impl Node {
             notice!(self, ctx, "Aborting rdb channel sync");
         }
 
+        self.report_lost_transfer(ctx);
         self.stop_reading_from(link);
         self.replication.download = None;
         if link != LinkId::ENDED {

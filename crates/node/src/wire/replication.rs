@@ -47,7 +47,11 @@ pub enum ReplMessage {
     /// An error reply from the master, including its code but not the leading `-`.
     Error(&'static str),
     /// The master's `+FULLRESYNC`, with the position of the RDB that follows.
-    FullResync(ReplicationPosition),
+    FullResync {
+        position: ReplicationPosition,
+        /// True if the replica should report the resync to observers. This is not on a real wire.
+        is_long: bool,
+    },
     /// The master's `+CONTINUE`, with its current replication ID.
     Continue(ReplicationId),
     /// The length of the RDB that follows, in bytes.
@@ -193,7 +197,7 @@ impl ReplMessage {
             }
             ReplMessage::Newline => 1,
             ReplMessage::Status(text) | ReplMessage::Error(text) => line_bytes(text.len()),
-            ReplMessage::FullResync(at) => {
+            ReplMessage::FullResync { position: at, .. } => {
                 line_bytes("FULLRESYNC ".len() + ID_LEN + 1 + digits(at.offset))
             }
             ReplMessage::Continue(_) => line_bytes("CONTINUE ".len() + ID_LEN),
@@ -338,7 +342,10 @@ mod tests {
             assert_eq!(message.wire_bytes(), length_of(&words), "{words}");
         }
         let line = format!("+FULLRESYNC {id} 99\r\n");
-        assert_eq!(ReplMessage::FullResync(known).wire_bytes(), line.len() as u64);
+        assert_eq!(
+            ReplMessage::FullResync { position: known, is_long: false }.wire_bytes(),
+            line.len() as u64
+        );
         assert_eq!(ReplMessage::Status("OK").wire_bytes(), 5);
     }
 

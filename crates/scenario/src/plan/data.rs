@@ -43,20 +43,33 @@ impl ShardData {
         ShardData { ballast: self.ballast.loading_for(time), ..self }
     }
 
-    /// Returns the dataset of a shard with these slots, unless it is empty. It has a key in its
-    /// first, middle and last slot, so that commands find it occupied and reports notice its loss.
+    /// Returns the keys that stand for the data of a shard with these slots. They are in its first,
+    /// middle and last slot, so that commands find it occupied and reports notice its loss.
+    #[must_use]
+    pub fn key_names(self, slots: &SlotSet) -> Vec<String> {
+        if self.ballast.is_empty() || slots.is_empty() {
+            return Vec::new();
+        }
+
+        let last = usize::from(slots.len()) - 1;
+        let chosen = [0, last / 2, last].into_iter().filter_map(|index| slots.iter().nth(index));
+        let mut names = Vec::from_iter(chosen.map(|slot| format!("data:{{{}}}", hash_tag(slot))));
+        names.dedup();
+        names
+    }
+
+    /// Returns the dataset of a shard with these slots, unless it is empty.
     #[must_use]
     pub fn dataset(self, slots: &SlotSet) -> Option<Keyspace> {
-        let last = usize::from(slots.len()).checked_sub(1)?;
-        if self.ballast.is_empty() {
+        let names = self.key_names(slots);
+        if names.is_empty() {
             return None;
         }
 
         let mut keys = Keyspace::default();
         keys.ballast = self.ballast;
-        for slot in [0, last / 2, last].into_iter().filter_map(|index| slots.iter().nth(index)) {
-            let key = format!("data:{{{}}}", hash_tag(slot));
-            keys.insert_string(key.as_bytes(), b"1");
+        for name in names {
+            keys.insert_string(name.as_bytes(), b"1");
         }
         Some(keys)
     }

@@ -1,6 +1,7 @@
 //! Tests for `sim timeline` and `sim why`.
 
 mod causality;
+mod data_phases;
 mod failed_syncs;
 mod partitions;
 mod questions;

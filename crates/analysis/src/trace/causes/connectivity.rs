@@ -68,7 +68,7 @@ impl CauseTracer<'_> {
     fn outage_events(&self, node: NodeNo, peer: NodeNo, since: Time) -> Vec<usize> {
         // Each of these is sufficient by itself. Keep those that began first.
         let mut explanations = vec![
-            Vec::from_iter(self.down_since(peer)),
+            Vec::from_iter(self.down_since(peer).or_else(|| self.busy_since(peer))),
             self.cut_events(node, peer, since),
             self.cut_events(peer, node, since),
         ];
@@ -142,6 +142,7 @@ impl CauseTracer<'_> {
 
         let mut recoveries =
             self.facts.latest_of_each([Fact::StartedOrResumed(peer), Fact::StartedOrResumed(node)]);
+        recoveries.extend(self.last_task_end(peer));
         recoveries.extend(self.last_heal(node, peer));
         recoveries.extend(self.last_repair(node, peer));
 

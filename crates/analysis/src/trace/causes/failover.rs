@@ -27,6 +27,7 @@ impl CauseTracer<'_> {
                     causes.extend(self.cause_of_timeout(node, master, Time::ZERO));
                 }
                 causes.extend(self.ongoing_sync_failure(node));
+                causes.extend(self.trace.sync_setback(node, self.position).map(|(_, event)| event));
                 causes
             }
 

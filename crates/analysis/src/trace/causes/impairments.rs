@@ -40,6 +40,10 @@ pub enum NoReplyCause {
     Dead,
     /// The process is stopped by a signal, or by DEBUG SLEEP.
     Paused,
+    /// The process is blocked by a long save.
+    Saving,
+    /// The process loads a large file at startup.
+    Loading,
     /// The node runs under another ID.
     NewId,
     CutOff,

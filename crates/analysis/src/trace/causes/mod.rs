@@ -10,6 +10,7 @@ mod facts;
 mod failover;
 pub(crate) mod impairments;
 mod service;
+mod tasks;
 mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,6 +144,7 @@ impl TraceEvent {
             | EventKind::Fault(_)
             | EventKind::Started(..)
             | EventKind::Crashed(_) => true,
+            ref kind if kind.is_save_start() => true,
             EventKind::Exited(_, exit) => exit != Some(Exit::Fatal),
             EventKind::CommandRejected(..)
             | EventKind::StaleAddresses { .. }
@@ -204,6 +206,9 @@ impl CauseTracer<'_> {
             }
             EventKind::Crashed(node) => self.cause_of_exit(node, None),
             EventKind::Exited(node, exit) => self.cause_of_exit(node, exit),
+            EventKind::Notice(node, Notice::Task(task, stage)) => {
+                self.cause_of_task(node, task, stage)
+            }
             // Attribute state that was loaded from disk to the process start.
             EventKind::Notice(node, _) if event.is_loaded_state => {
                 self.facts.latest_of_each([Fact::StartedOrResumed(node)])
@@ -291,6 +296,7 @@ impl CauseTracer<'_> {
             Notice::AddressLost { peer: about, responder } => {
                 self.cause_of_lost_address(about, responder)
             }
+            Notice::OutputLimitExceeded { .. } => self.cause_of_overflow(),
             Notice::Stalled(_) => self.cause_of_stall(node),
             Notice::State { ok: false, reason } => self.cause_of_state_fail(event, node, reason),
             Notice::State { ok: true, .. } => self.cause_of_state_ok(node),

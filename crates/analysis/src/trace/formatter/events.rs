@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::trace::format::{millis, slots, slots_phrase, verb};
 use crate::trace::formatter::EventFormatter;
+use crate::trace::formatter::tasks::describe_drop;
 use crate::trace::row::{MasterCount, RowContent, StartKind};
 use crate::trace::{Rescheduling, describe_sync_failure};
 use sim_core::{Millis, SlotSet};
@@ -120,6 +121,11 @@ impl EventFormatter<'_> {
             RowContent::SyncFailed(nodes, failure) => {
                 let fail = verb(nodes.len(), "fails", "fail");
                 format!("{} {fail} to sync: {}", list(nodes), describe_sync_failure(*failure))
+            }
+            RowContent::TaskStarted(period) => period.describe_start(self.names),
+            RowContent::TaskEnded(period) => period.describe_end(self.names),
+            RowContent::ReplicaDropped { master, replica, limit, .. } => {
+                describe_drop(*master, *replica, *limit, self.names)
             }
             RowContent::ReplicaMigrated { node, from, to } => format!(
                 "{} migrates from {} to the orphaned master {}",

@@ -33,6 +33,7 @@ pub fn label(content: &RowContent) -> Option<&'static str> {
         RowContent::Promoted { .. } => "new master",
         RowContent::SlotsMoved { .. } => SLOTS_MOVE,
         RowContent::AtomicMigration { is_start: true, .. } => "keys move",
+        RowContent::TaskStarted(period) => period.phase_name(),
         RowContent::ReplicaMigrated { .. } => "new replica",
         _ => return None,
     })

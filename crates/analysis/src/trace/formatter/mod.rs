@@ -13,6 +13,7 @@ mod partitions;
 mod phases;
 mod status;
 mod summaries;
+mod tasks;
 
 pub use events::has_never_connected;
 pub use explanations::Explanation;

@@ -3,8 +3,9 @@
 use crate::trace::causes::NoReplyCause;
 use crate::trace::format::{DisplayNames, duration, millis, verb};
 use crate::trace::formatter::has_never_connected;
+use crate::trace::formatter::tasks::OUTPUT_LIMIT;
 use crate::trace::shard::{PhaseKind, QuorumCount};
-use crate::trace::{describe_sync_failure, service_text};
+use crate::trace::{SyncSetback, describe_sync_failure, service_text};
 use sim_engine::{NodeNo, SlotService};
 use sim_node::UnavailableCause;
 
@@ -41,6 +42,7 @@ impl PhaseKind {
             PhaseKind::Partition { cause: NoReplyCause::CutOff, .. } => "partition",
             PhaseKind::Partition { .. } => "no reply",
             PhaseKind::DataTooOld { .. } => "data too old",
+            PhaseKind::BusyMaster { task, .. } | PhaseKind::BusyReplica(task) => task.phase_name(),
             PhaseKind::FailoverDisabled { .. } => "failover disabled",
             PhaseKind::Unassigned { .. } => "unassigned slots",
             PhaseKind::ConfigSave { .. } => "config save",
@@ -70,11 +72,16 @@ impl PhaseKind {
             {
                 Some("masterauth")
             }
+            PhaseKind::DataTooOld { setback: Some(SyncSetback::OutputLimit(_)), .. } => {
+                Some(OUTPUT_LIMIT)
+            }
             PhaseKind::DataTooOld { .. } => Some("cluster-replica-validity-factor"),
             PhaseKind::FailoverDisabled { .. } => Some("cluster-replica-no-failover"),
             PhaseKind::Unassigned { .. } => Some("cluster-require-full-coverage"),
             PhaseKind::Obstacle(service) => service.setting(),
             PhaseKind::ConfigSave { .. }
+            | PhaseKind::BusyMaster { .. }
+            | PhaseKind::BusyReplica(_)
             | PhaseKind::Undetected { .. }
             | PhaseKind::AddressLost { .. }
             | PhaseKind::Forgotten { .. }
@@ -110,6 +117,14 @@ impl PhaseKind {
             PhaseKind::NoReplica { master, .. } => {
                 return (vec![master], "had no working replica".into());
             }
+            PhaseKind::BusyMaster { task, has_replica: false } => {
+                return (vec![task.node], "had no working replica".into());
+            }
+            PhaseKind::BusyReplica(task) => format!(
+                "{} could not start an election while it was {}",
+                name(task.node),
+                task.phase_name()
+            ),
             PhaseKind::NoMajority { node, reachable } => {
                 format!("{} could reach only {}", name(node), reachable.compare_with_quorum())
             }
@@ -129,6 +144,11 @@ impl PhaseKind {
                 "{} could not sync, and so could not start an election: {}",
                 name(replica),
                 describe_sync_failure(failure)
+            ),
+            PhaseKind::DataTooOld { replica, setback: Some(setback), .. } => format!(
+                "{} had not synced, and so could not start an election: {}",
+                name(replica),
+                setback.describe()
             ),
             PhaseKind::DataTooOld { replica, age, .. } if has_never_connected(age) => {
                 format!("{} had not synced, and so could not start an election", name(replica))
@@ -355,7 +375,7 @@ impl PhaseKind {
                 name(master),
                 silence.clause(name(master))
             ),
-            PhaseKind::DataTooOld { replica, age, sync_failure, .. }
+            PhaseKind::DataTooOld { replica, age, sync_failure, setback, .. }
                 if has_never_connected(age) =>
             {
                 let mut text = format!(
@@ -364,10 +384,12 @@ impl PhaseKind {
                 );
                 if let Some(failure) = sync_failure {
                     text += &format!(": {}", describe_sync_failure(failure));
+                } else if let Some(setback) = setback {
+                    text += &format!(": {}", setback.describe());
                 }
                 text
             }
-            PhaseKind::DataTooOld { replica, age, limit, sync_failure } => {
+            PhaseKind::DataTooOld { replica, age, limit, sync_failure, setback } => {
                 let data = if Some(replica) == subject {
                     "its data".to_owned()
                 } else {
@@ -377,9 +399,20 @@ impl PhaseKind {
                     format!("{data} was {} old, and the limit is {}", millis(age), millis(limit));
                 if let Some(failure) = sync_failure {
                     text += &format!("; it could not resync: {}", describe_sync_failure(failure));
+                } else if let Some(setback) = setback {
+                    text += &format!("; {}", setback.describe());
                 }
                 text
             }
+            PhaseKind::BusyMaster { task, has_replica } => {
+                let remark = if has_replica { "" } else { ", and no replica is up to replace it" };
+                format!("{} {}{remark}", name(task.node), task.present_predicate(true))
+            }
+            PhaseKind::BusyReplica(task) => format!(
+                "{} {}, and cannot start an election meanwhile",
+                actor(task.node),
+                task.present_predicate(true)
+            ),
             PhaseKind::FailoverDisabled { replica } => {
                 format!("{} is configured not to fail over", actor(replica))
             }
@@ -401,6 +434,8 @@ impl NoReplyCause {
         match self {
             NoReplyCause::Dead => format!("{peer} is down"),
             NoReplyCause::Paused => format!("{peer} is paused"),
+            NoReplyCause::Saving => format!("{peer} is blocked by a save"),
+            NoReplyCause::Loading => format!("{peer} is loading its data"),
             NoReplyCause::NewId => format!("{peer} has a new ID"),
             NoReplyCause::CutOff => format!("{peer} is cut off"),
             NoReplyCause::HighLatency(trip) | NoReplyCause::ShortTimeout(trip) => {

@@ -9,7 +9,7 @@ use crate::trace::{EventKind, Trace, TraceEvent};
 use sim_core::{Millis, NodeIx, Slot, Span, Time, Timing};
 use sim_engine::{Fault, NodeNo, Paths, View};
 use sim_node::config::Mode;
-use sim_node::{AdminCommand, Notice};
+use sim_node::{AdminCommand, DataTask, Notice, TaskStage};
 
 /// The time that a node may need to act on a deadline: a few cron runs and a save of nodes.conf.
 pub(super) const CRON_SLACK: Span = Span::millis(300);
@@ -35,7 +35,7 @@ pub(super) enum SeriesKey {
     Signals(NodeNo),
     /// A node's process starts, or finishes loading.
     Starts(NodeNo),
-    /// A node's process starts or is resumed.
+    /// A node's process starts, is resumed, or finishes a long save or load.
     StartsAndResumes(NodeNo),
     /// Any node flags this one as PFAIL.
     PfailsOn(NodeIx),
@@ -83,6 +83,12 @@ impl<'s> TraceCursor<'s> {
         let mut index: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (position, event) in trace.events.iter().enumerate() {
             for series in series_of(&event.kind) {
+                // A node that has yet to load or save its data is not back.
+                if let SeriesKey::StartsAndResumes(node) = series
+                    && trace.tasks.silencing(node, position + 1).is_some()
+                {
+                    continue;
+                }
                 index.entry(series).or_default().push(position);
             }
             if let EventKind::Notice(node, Notice::Slots { to: Some(owner), .. }) = event.kind
@@ -295,7 +301,7 @@ impl<'s> TraceCursor<'s> {
             }
             EventKind::Notice(
                 _,
-                Notice::Settings(_) | Notice::DebugSleep(_) | Notice::Stalled(_),
+                Notice::Settings(_) | Notice::DebugSleep(_) | Notice::Stalled(_) | Notice::Task(..),
             ) => true,
             EventKind::Notice(
                 _,
@@ -460,6 +466,10 @@ fn series_of_notice(node: NodeNo, notice: Notice) -> Vec<SeriesKey> {
         }
         Notice::DebugSleep(_) => vec![SeriesKey::Faults, SeriesKey::Sleeps(node)],
         Notice::Stalled(_) => vec![SeriesKey::Faults],
+        Notice::Task(_, TaskStage::Finished) => {
+            vec![SeriesKey::Faults, SeriesKey::StartsAndResumes(node)]
+        }
+        Notice::Task(DataTask::Save | DataTask::FinalSave, _) => vec![SeriesKey::Faults],
         Notice::Serving => vec![SeriesKey::Starts(node)],
         Notice::Pfail { peer, .. } => vec![SeriesKey::PfailsOn(peer), SeriesKey::PfailsBy(node)],
         Notice::Fail { peer, .. } => {

@@ -177,7 +177,9 @@ impl FailureScanner<'_> {
             EventKind::Started(..)
             | EventKind::Crashed(_)
             | EventKind::Exited(..)
-            | EventKind::Notice(_, Notice::OwnId(_)) => self.check_process(index, old_id),
+            | EventKind::Notice(_, Notice::OwnId(_) | Notice::Task(..)) => {
+                self.check_process(index, old_id)
+            }
             EventKind::Fault(Fault::Pause(node) | Fault::Resume(node)) => {
                 self.check_process(index, self.cursor.view.node(node).id());
             }
@@ -452,6 +454,10 @@ impl FailureScanner<'_> {
             was_master_alive: live_master.is_some(),
         });
 
+        // A master that loads its data still refuses the clients that stay with it.
+        if cursor.process_down_cause(id) == Some(NoReplyCause::Loading) {
+            return self.mark_master_unused(id, cursor.now);
+        }
         if live_master.is_none() {
             return;
         }
@@ -482,7 +488,9 @@ impl FailureScanner<'_> {
 
     /// Records that the majority side has not used a master since `from`, if it still claims slots.
     fn mark_master_unused(&mut self, id: NodeIx, from: Time) {
-        let Some(node) = self.cursor.responsive_node(id) else { return };
+        let is_up =
+            matches!(self.cursor.process_down_cause(id), None | Some(NoReplyCause::Loading));
+        let Some(node) = self.cursor.view.named(id).filter(|_| is_up) else { return };
         let view = self.cursor.view.node(node);
         let masters = &mut self.failures.silent_masters;
         let is_known = masters.iter().any(|master| master.node == node && master.to.is_none());

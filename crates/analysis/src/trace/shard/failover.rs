@@ -6,11 +6,11 @@
 //! The analysis looks ahead to the time `end`, to distinguish a step that is still in progress from
 //! one that never completes.
 
-use crate::trace::causes::Impairment;
+use crate::trace::causes::{Impairment, NoReplyCause};
 use crate::trace::format::ShortNodeList;
 use crate::trace::shard::cursor::{SeriesKey, TraceCursor, notice_of};
 use crate::trace::shard::{CurrentPhase, PhaseKind, QuorumCount};
-use crate::trace::{EventKind, TraceEvent};
+use crate::trace::{EventKind, TaskPeriod, TraceEvent};
 use sim_core::{Millis, NodeIx, Rule, Span, Time, Timing, majority};
 use sim_engine::NodeNo;
 use sim_node::{NodeRole, Notice, PromotionBasis};
@@ -89,6 +89,11 @@ impl TraceCursor<'_> {
             return PhaseKind::NoMajority { node: replica, reachable }.into();
         }
 
+        if let Some(task) = self.task_without_cron(replica)
+            && self.is_marked_fail(id)
+        {
+            return PhaseKind::BusyReplica(task).into();
+        }
         if view.marks_failed(id) {
             return self
                 .data_too_old_phase(replica, id)
@@ -98,6 +103,14 @@ impl TraceCursor<'_> {
             return self.explain_fail_propagation(replica, master, id);
         }
         self.explain_pending_detection(replica, master, id, end)
+    }
+
+    /// Returns the task that keeps a node from running its cron.
+    fn task_without_cron(&self, node: NodeNo) -> Option<TaskPeriod> {
+        let tasks = &self.trace.tasks;
+        let resync =
+            tasks.resync(node, self.position()).filter(|task| task.is_loading_at(self.now));
+        tasks.silencing(node, self.position()).or(resync).copied()
     }
 
     pub(in crate::trace) fn replicates(&self, node: NodeNo, master: NodeIx) -> bool {
@@ -155,7 +168,10 @@ impl TraceCursor<'_> {
         let is_due = |event: &&TraceEvent| event.at <= marked + self.slack(replica);
         let decision = last.or(self.next(SeriesKey::Elections(replica)).filter(is_due));
         let Some(Notice::DataTooOld { age, max_age }) = notice_of(decision) else { return None };
-        Some(PhaseKind::data_too_old(replica, age, max_age, view))
+        let decided_at = decision?.at;
+        let position = self.trace.events.partition_point(|event| event.at < decided_at);
+        let setback = self.trace.sync_setback(replica, position).map(|(setback, _)| setback);
+        Some(PhaseKind::data_too_old(replica, age, max_age, view, setback))
     }
 
     /// Returns a wait if so many voters have forgotten the master that no quorum knows it.
@@ -224,7 +240,10 @@ impl TraceCursor<'_> {
         let certain =
             voters.iter().filter(|&&voter| self.definite_no_reply_cause(voter, id).is_some());
         if certain.count() >= flags.quorum() {
-            let mut kind = PhaseKind::NodeTimeout { master, timeout, cause: None };
+            let cause = self
+                .process_down_cause(id)
+                .filter(|cause| matches!(cause, NoReplyCause::Saving | NoReplyCause::Loading));
+            let mut kind = PhaseKind::NodeTimeout { master, timeout, cause };
             if is_longer {
                 kind = PhaseKind::LongerTimeout { master, voter: decisive, timeout };
             }

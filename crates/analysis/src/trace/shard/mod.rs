@@ -22,6 +22,7 @@ use sim_node::{PauseReason, SyncFailure, UnavailableCause};
 
 use crate::trace::causes::NoReplyCause;
 use crate::trace::format::ShortNodeList;
+use crate::trace::{SyncSetback, TaskPeriod};
 
 /// The reason why slots are still not served, or a master has not been replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -178,7 +179,16 @@ pub enum PhaseKind {
         limit: Millis,
         /// The reason why the replica could not get newer data, if retries could not help.
         sync_failure: Option<SyncFailure>,
+        /// The reason why its latest sync did not finish.
+        setback: Option<SyncSetback>,
     },
+    /// The master is saving or loading its data, and no failover is under way to help its clients.
+    BusyMaster {
+        task: TaskPeriod,
+        has_replica: bool,
+    },
+    /// The replica runs no cron while it saves or loads its data, so it cannot start an election.
+    BusyReplica(TaskPeriod),
     FailoverDisabled {
         replica: NodeNo,
     },
@@ -216,6 +226,8 @@ impl PhaseKind {
                 | ReplicaCutOff { .. }
                 | DataTooOld { .. }
                 | FailoverDisabled { .. }
+                | PhaseKind::BusyMaster { .. }
+                | PhaseKind::BusyReplica(_)
         )
     }
 
@@ -232,7 +244,9 @@ impl PhaseKind {
             | PhaseKind::DataTooOld { .. }
             | PhaseKind::FailoverDisabled { .. }
             | PhaseKind::SplitVote { .. }
+            | PhaseKind::BusyReplica(_)
             | PhaseKind::Unassigned { .. } => true,
+            PhaseKind::BusyMaster { has_replica, .. } => !has_replica,
             PhaseKind::Undetected { flags, timeout, .. } => flags.count == 0 && timeout.is_some(),
             PhaseKind::ElectionRetry { votes, .. } => votes.is_some(),
             PhaseKind::Obstacle(service) => {
@@ -264,6 +278,7 @@ impl PhaseKind {
         age: Millis,
         allowed: Millis,
         view: &NodeView,
+        setback: Option<SyncSetback>,
     ) -> PhaseKind {
         let timeout = view.node_timeout();
         let sync_failure = view.sync_failure();
@@ -272,6 +287,7 @@ impl PhaseKind {
             age: age + timeout,
             limit: allowed + timeout,
             sync_failure,
+            setback,
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::trace::shard::cursor::{SeriesKey, TraceCursor};
 use crate::trace::{EventKind, TraceEvent};
 use sim_core::NodeIx;
 use sim_engine::{Fault, NodeNo, Site};
-use sim_node::Notice;
+use sim_node::{DataTask, Notice};
 
 impl TraceCursor<'_> {
     /// Returns the reason why `node` gets no replies from a peer, unless it does get them.
@@ -53,7 +53,11 @@ impl TraceCursor<'_> {
             return Some(if has_run { NoReplyCause::NewId } else { NoReplyCause::Dead });
         };
         if self.view.node(node).is_responsive() {
-            return Some(NoReplyCause::Paused).filter(|_| self.is_asleep(node));
+            return match self.trace.tasks.silencing(node, self.position()) {
+                Some(period) if period.task == DataTask::StartupLoad => Some(NoReplyCause::Loading),
+                Some(_) => Some(NoReplyCause::Saving),
+                None => Some(NoReplyCause::Paused).filter(|_| self.is_asleep(node)),
+            };
         }
         match self.last(SeriesKey::Signals(node)).map(|event| &event.kind) {
             Some(EventKind::Fault(Fault::Pause(_))) if self.view.node(node).is_running() => {
@@ -63,7 +67,7 @@ impl TraceCursor<'_> {
         }
     }
 
-    /// Returns the node that has this ID, if it is running and neither paused nor asleep.
+    /// Returns the node that has this ID, if it is running and able to reply.
     pub(in crate::trace) fn responsive_node(&self, id: NodeIx) -> Option<NodeNo> {
         self.view.named(id).filter(|_| self.process_down_cause(id).is_none())
     }

@@ -10,6 +10,23 @@ use sim_node::{DownReason, PauseReason, UnavailableCause};
 impl TraceCursor<'_> {
     /// Explains the state of slots in an outage that lasts until `end`.
     pub(in crate::trace) fn find_phase(&self, period: &OutagePeriod, end: Time) -> CurrentPhase {
+        let phase = self.find_protocol_phase(period, end);
+
+        // Without a failover, it is the master's save or load that the slots wait for.
+        let (master, has_replica) = match phase.kind {
+            PhaseKind::NoReplica { master, .. } => (master, false),
+            PhaseKind::Undetected { master, .. } => (master, true),
+            _ => return phase,
+        };
+        match self.trace.tasks.silencing(master, self.position()) {
+            Some(&task) => {
+                CurrentPhase { kind: PhaseKind::BusyMaster { task, has_replica }, ..phase }
+            }
+            None => phase,
+        }
+    }
+
+    fn find_protocol_phase(&self, period: &OutagePeriod, end: Time) -> CurrentPhase {
         let service = &period.service;
         let (Some(node), Some(cause)) = (service.node, service.access.cause()) else {
             return self
@@ -18,6 +35,19 @@ impl TraceCursor<'_> {
         };
 
         let view = self.view.node(node);
+        // A master checks its cluster state first, so it can reply CLUSTERDOWN while it loads.
+        if matches!(cause, UnavailableCause::Loading | UnavailableCause::ClusterDown(_))
+            && let Some(&task) = self.trace.tasks.silencing(node, self.position())
+            && let Some(id) = view.id()
+        {
+            // It learns of a successor only after the load.
+            let phase = match self.successor(id) {
+                Some(_) => PhaseKind::BusyMaster { task, has_replica: true }.into(),
+                None => self.explain_pending_failover(node, id, end),
+            };
+            return CurrentPhase { master: Some(id), ..phase };
+        }
+
         match (cause, view.id()) {
             (
                 UnavailableCause::Stopped

@@ -1,8 +1,8 @@
 //! The facts that an account consists of.
 
-use crate::trace::Trace;
 use crate::trace::operations::{ClusterChange, NodeChange, UnfinishedOperation};
 use crate::trace::shard::{FailoverKind, PhaseKind, QuorumCount};
+use crate::trace::{TaskPeriod, Trace};
 use sim_core::{Defect, SlotSet, Span, Time};
 use sim_engine::{NodeNo, Site};
 use sim_node::{Access, SyncFailure};
@@ -75,6 +75,8 @@ pub(super) enum SummaryFact<'s> {
     },
     /// A phase of an outage that an ordinary failover does not have.
     Obstacle(PhaseKind),
+    /// A save or load that kept a master from serving.
+    Task(TaskPeriod),
     Recovered(OutageEnd),
     ServiceState(OutageEnd),
     /// Stands for the facts that a long account leaves out.
@@ -95,6 +97,15 @@ pub(super) enum SummaryFact<'s> {
     NoFailover,
     /// The replicas had not synced again when the run ended, or when they were promoted.
     SyncFailed(Vec<NodeNo>, SyncFailure),
+    LongestResync {
+        resync: TaskPeriod,
+        /// The number of full resyncs that finished.
+        count: usize,
+    },
+    /// A resync loop that has ended. Contains its position among the overflows.
+    ResyncLoop(usize),
+    /// Some nodes were still saving, loading or trying to sync when the run ended.
+    UnfinishedTasks,
     BriefDowntime,
     SeveralClusters,
     SplitBrain,

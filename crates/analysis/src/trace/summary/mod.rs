@@ -13,6 +13,7 @@ mod remarks;
 mod sentences;
 mod service;
 mod suspicions;
+mod tasks;
 
 pub(crate) use remarks::{detection_remark, remarks};
 pub use remarks::{final_phase_remark, longest_phase_remark};
@@ -129,6 +130,7 @@ fn timed_facts<'s>(trace: &'s Trace<'_>, outages: &[Outage]) -> Vec<TimedFact<'s
     facts.extend(operations::collect(trace, outages));
     facts.extend(flaps::merge(faults));
     facts.extend(service::failovers(trace));
+    facts.extend(tasks::collect(trace, outages));
 
     // Real servers do not log all of their flags.
     if outages.is_empty() && trace.failures.failovers.is_empty() && !trace.is_real() {
@@ -147,6 +149,7 @@ fn final_facts<'s>(
     events: &[TimedFact<'_>],
 ) -> Vec<SummaryFact<'s>> {
     let mut facts = failed_sync_facts(trace, events);
+    facts.extend(tasks::final_facts(trace));
     if outages.last().is_some_and(|outage| outage.is_ongoing) {
         facts.extend(service::unannounced_promotion(trace));
     }

@@ -223,6 +223,34 @@ impl<'a> FactPrinter<'a> {
             SummaryFact::SyncFailed(nodes, failure) => {
                 format!("{} could not sync: {}", names.list(nodes), describe_sync_failure(*failure))
             }
+            SummaryFact::Task(task) => {
+                format!("{} {}", name(&task.node), task.past_predicate(names))
+            }
+            SummaryFact::LongestResync { resync, count } => {
+                let time = duration(resync.length());
+                match count {
+                    1 => format!("the full resync of {} took {time}", name(&resync.node)),
+                    _ => format!("{count} full resyncs took up to {time} each"),
+                }
+            }
+            SummaryFact::ResyncLoop(position) => {
+                let overflow = &trace.tasks.overflows[*position];
+                let replica = name(&overflow.replica);
+                format!(
+                    "for a time, {replica} could not sync, because {}",
+                    overflow.describe(names)
+                )
+            }
+            SummaryFact::UnfinishedTasks => {
+                let clauses = trace.unfinished_tasks(names);
+                let mut text = format!("at the end, {}", clauses[0].1);
+                if clauses.len() > 1 {
+                    let others = Vec::from_iter(clauses[1..].iter().map(|(node, _)| *node));
+                    let (list, were) = (names.list(&others), was(&others));
+                    text += &format!("; {list} {were} also still saving, loading or syncing");
+                }
+                text
+            }
             SummaryFact::BriefDowntime => {
                 return FactText::Sentences(Some(service_text::summary(&trace.service.clients)));
             }

@@ -7,7 +7,7 @@ use crate::trace::report_index::ReportIndex;
 use crate::trace::{EventKind, Trace, TraceEvent};
 use sim_core::{EventId, NodeIx, SlotSet, Time};
 use sim_engine::{NodeNo, NodeView, View};
-use sim_node::{FailEvidence, NodeRole, Notice, PfailReason};
+use sim_node::{DataTask, FailEvidence, NodeRole, Notice, PfailReason, TaskStage};
 
 /// The results of a first pass over a story. Events are identified by their indices.
 #[derive(Debug, Default)]
@@ -118,6 +118,7 @@ impl TimelineAnnotations {
     fn is_action(&self, trace: &Trace<'_>, index: usize) -> bool {
         match trace.events[index].kind {
             EventKind::Input(_) => self.commands.contains(&index),
+            ref kind if kind.is_save_start() => true,
             EventKind::Fault(_)
             | EventKind::Started(..)
             | EventKind::Crashed(_)
@@ -129,6 +130,8 @@ impl TimelineAnnotations {
                 notice,
                 Notice::AdminCommandReceived(_)
                     | Notice::DebugSleep(_)
+                    | Notice::OutputLimitExceeded { .. }
+                    | Notice::Task(DataTask::Resync, TaskStage::Started)
                     | Notice::Pfail { reason: PfailReason::PingTimeout { .. }, .. }
             ),
         }

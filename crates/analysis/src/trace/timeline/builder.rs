@@ -11,7 +11,7 @@ use crate::trace::{EventKind, Observation, Trace, TraceEvent};
 use sim_core::{EventId, NodeIx, SlotSet, Span, Time, majority};
 use sim_engine::{Fault, NodeNo, View};
 use sim_node::config::Mode;
-use sim_node::{Coverage, Epoch, Exit, NodeRole, Notice, PromotionBasis, VoteDenial};
+use sim_node::{Coverage, Epoch, Exit, NodeRole, Notice, PromotionBasis, TaskStage, VoteDenial};
 
 /// The default maximum gap between two events in the same row.
 const MERGE_WINDOW: Span = Span::secs(1);
@@ -226,6 +226,14 @@ impl<'s> TimelineBuilder<'s> {
             EventKind::Observed(node, ref observation) => {
                 Some(RowContent::Observed(node, observation.clone()))
             }
+            EventKind::Notice(node, Notice::Task(task, stage)) => {
+                let period = *self.trace.tasks.of_event(node, task, index)?;
+                match stage {
+                    TaskStage::Started => Some(RowContent::TaskStarted(period)),
+                    _ if period.end == Some(index) => Some(RowContent::TaskEnded(period)),
+                    _ => None,
+                }
+            }
             // State that a starting node loads from disk is not a change.
             EventKind::Notice(_, _) if event.is_loaded_state => None,
             EventKind::Notice(node, notice) => self.notice_row(index, event, node, notice),
@@ -390,6 +398,15 @@ impl<'s> TimelineBuilder<'s> {
                 Some(RowContent::MasterChanged(vec![node], trace.node(master)?))
             }
             Notice::SyncFailure(failure) => Some(RowContent::SyncFailed(vec![node], failure?)),
+            Notice::OutputLimitExceeded { limit, .. } => {
+                let overflow = trace.tasks.overflow_of_event(index);
+                Some(RowContent::ReplicaDropped {
+                    master: node,
+                    replica: overflow.map(|overflow| overflow.replica),
+                    limit,
+                    first_drop: overflow.map_or(index, |overflow| overflow.drops[0]),
+                })
+            }
             Notice::WritesPaused(to) => Some(RowContent::WritesPaused(node, trace.node(to)?)),
 
             // The row for the promotion already covers these slots.

@@ -7,7 +7,7 @@ use crate::trace::Observation;
 use crate::trace::row::{RowContent, StartKind, StopCause};
 use sim_core::NodeIx;
 use sim_engine::{NodeNo, NodeView};
-use sim_node::Epoch;
+use sim_node::{DataTask, Epoch};
 
 /// What a node does in a timeline row. Variants are ordered from least to most significant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,6 +52,9 @@ pub(crate) enum CellLabel {
     /// The node is promoted to master.
     Promoted,
     Flush,
+    Saves,
+    Loads,
+    Resyncs,
     /// The process starts or resumes.
     Up,
     /// The process is paused by SIGSTOP.
@@ -114,6 +117,9 @@ impl CellLabel {
             CellLabel::ElectionLost => "lost",
             CellLabel::Promoted => "wins",
             CellLabel::Flush => "flush",
+            CellLabel::Saves => "saves",
+            CellLabel::Loads => "loads",
+            CellLabel::Resyncs => "syncs",
             CellLabel::Up => "up",
             CellLabel::Paused => "stop",
             CellLabel::Dead => "dead",
@@ -192,6 +198,16 @@ pub(super) fn cell_labels(content: &RowContent) -> Vec<(NodeNo, CellLabel)> {
         RowContent::Promoted { node, .. } => vec![(*node, CellLabel::Promoted)],
         RowContent::MasterChanged(nodes, _) => each_node(nodes, CellLabel::MasterChanged),
         RowContent::SyncFailed(nodes, _) => each_node(nodes, CellLabel::Refusal),
+        RowContent::TaskStarted(period) => {
+            let label = match period.task {
+                DataTask::Save | DataTask::FinalSave => CellLabel::Saves,
+                DataTask::StartupLoad => CellLabel::Loads,
+                DataTask::Resync => CellLabel::Resyncs,
+            };
+            vec![(period.node, label)]
+        }
+        RowContent::TaskEnded(_) => Vec::new(),
+        RowContent::ReplicaDropped { master, .. } => vec![(*master, CellLabel::Refusal)],
         RowContent::ReplicaMigrated { node, .. } => vec![(*node, CellLabel::MasterChanged)],
         RowContent::FailCleared { nodes, .. } => each_node(nodes, CellLabel::FailCleared),
         RowContent::WritesPaused(node, _) => vec![(*node, CellLabel::WritesPaused)],

@@ -11,6 +11,7 @@ mod cells;
 mod failure;
 mod fold;
 mod outages;
+mod resync_loops;
 mod summary;
 
 pub use crate::trace::row::{MasterCount, RowContent, StartKind, StopCause};
@@ -175,7 +176,7 @@ fn status_cells(builder: &TimelineBuilder<'_>, view: &View) -> Vec<Cell> {
 /// Returns the rows about outages, lost data and real clients, in chronological order.
 fn client_rows(trace: &Trace<'_>, names: &DisplayNames) -> Vec<ClientRow> {
     let mut rows = outages::rows(trace, names);
-    rows.extend(data_loss::rows(&trace.data, names));
+    rows.extend(data_loss::rows(&trace.data, trace.plan, names));
     rows.extend(data_loss::write_rows(trace, names));
     if let Some(clients) = &trace.clients {
         rows.extend_from_slice(&clients.rows);

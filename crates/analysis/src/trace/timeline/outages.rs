@@ -42,7 +42,7 @@ pub(super) fn rows(trace: &Trace<'_>, names: &DisplayNames) -> Vec<ClientRow> {
                 != Access::WritesPostponed(UnavailableCause::Pause(PauseReason::Failover))
             {
                 let slots = slots_phrase(&outage.filter(|period| period.from == from).slots());
-                let reason = service_text::reason(&service, service.node.as_slice(), names);
+                let reason = describe_reason(trace, &service, from, names);
                 let text = format!("{slots} not served: {reason}");
                 rows.push(ClientRow { at: from, until: from, kind: "outage-starts", text });
             }
@@ -52,6 +52,24 @@ pub(super) fn rows(trace: &Trace<'_>, names: &DisplayNames) -> Vec<ClientRow> {
 
     rows.extend(recovery_rows(trace, outage_ends));
     rows
+}
+
+/// Returns the reason for an outage that begins at `from`. The record of service does not know what
+/// has blocked a node.
+fn describe_reason(
+    trace: &Trace<'_>,
+    service: &SlotService,
+    from: Time,
+    names: &DisplayNames,
+) -> String {
+    let position = trace.events.partition_point(|event| event.at <= from);
+    if service.access == Access::Down(UnavailableCause::Blocked)
+        && service.ask_source.is_none()
+        && let Some(task) = service.node.and_then(|node| trace.tasks.silencing(node, position))
+    {
+        return format!("{} {}", names.name(task.node), task.present_predicate(false));
+    }
+    service_text::reason(service, service.node.as_slice(), names)
 }
 
 /// Returns a row for each end of an outage at which some of its slots are served again.

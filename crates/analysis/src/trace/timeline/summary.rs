@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::trace::format::DisplayNames;
 use crate::trace::formatter::{Participants, SummaryAction};
-use crate::trace::timeline::{Cell, RowContent, Timeline, TimelineRow};
+use crate::trace::timeline::{Cell, RowContent, Timeline, TimelineRow, resync_loops};
 use sim_core::Span;
 use sim_engine::NodeNo;
 use sim_runner::report::count;
@@ -23,11 +23,13 @@ struct RowGroup {
 
 impl Timeline {
     /// Merges the rows of the same kind in each long episode, which lasts from one fault or command
-    /// to the next. Returns true if any were merged.
+    /// to the next, and the rounds of a resync loop. Returns true if any were merged.
     ///
     /// A merged row keeps the `plot` of its first event, so the result is only fit for printing.
     pub fn summarise(&mut self) -> bool {
-        let rows = std::mem::take(&mut self.rows);
+        let mut rows = std::mem::take(&mut self.rows);
+        let full_length = rows.len();
+        resync_loops::fold(&mut rows);
         let is_same_episode = |previous: &TimelineRow, next: &TimelineRow| {
             !is_external(&next.content) && next.at < previous.until + EPISODE_GAP
         };
@@ -38,7 +40,7 @@ impl Timeline {
                 self.rows.extend(merge_rows(episode, &self.names));
             }
         }
-        self.rows.len() < rows.len()
+        self.rows.len() < full_length
     }
 }
 

@@ -47,7 +47,7 @@ impl Explainer<'_> {
         });
         let Some(group) = key_loss else { return write_answer };
         let Some(event) = group.event else { return write_answer };
-        let drop_description = data_loss::describe(group, event, &self.names);
+        let drop_description = data_loss::describe(group, event, self.trace.plan, &self.names);
 
         if let Ok(mut answer) = write_answer {
             // The write may have been lost earlier, so this event is not one of its causes.
@@ -112,7 +112,7 @@ impl Explainer<'_> {
             notes.push(format!("{node} replaces its data in a full resync at {at}"));
         }
         for (group, dropped) in drops {
-            let text = data_loss::describe(group, dropped, &self.names);
+            let text = data_loss::describe(group, dropped, self.trace.plan, &self.names);
             notes.push(format!("{text} (at {})", offset(dropped.at, self.time_origin)));
         }
         if data.stranded.iter().any(is_affected) {

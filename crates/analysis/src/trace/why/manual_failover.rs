@@ -73,6 +73,10 @@ impl Explainer<'_> {
             return Some(describe_sync_failure(failure));
         }
 
+        if let Some((setback, _)) = self.trace.sync_setback(replica, event) {
+            return Some(setback.describe());
+        }
+
         let mut earlier = self.trace.events[..event].iter().rev();
         let awaits_first_sync = earlier.find_map(|earlier| match earlier.kind {
             _ if earlier.kind.node() != Some(replica) => None,

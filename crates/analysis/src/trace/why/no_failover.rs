@@ -298,6 +298,11 @@ impl Explainer<'_> {
             PhaseKind::ElectionRetry { votes: Some(_), .. } => {
                 because += &self.unreached_voters_remark(cursor, replica)
             }
+            PhaseKind::BusyReplica(task) => {
+                let mut events = episode.evidence(end);
+                events.extend(Some(task.start).filter(|&start| start < end));
+                return Blocker::new(because, events);
+            }
             PhaseKind::Unexplained => {
                 return Blocker { reason: None, events: episode.evidence(end) };
             }

@@ -209,7 +209,8 @@ impl Explainer<'_> {
             Notice::DataTooOld { age, max_age } => {
                 let view = self.view_before(event);
                 let pronoun = (subject == "it").then_some(node);
-                PhaseKind::data_too_old(node, age, max_age, view.node(node))
+                let setback = self.trace.sync_setback(node, event).map(|(setback, _)| setback);
+                PhaseKind::data_too_old(node, age, max_age, view.node(node), setback)
                     .reason_with_subject(pronoun, &self.names)
             }
             Notice::ElectionExpired { votes, needed, .. } => {

@@ -5,7 +5,7 @@ use crate::trace::summary;
 use crate::trace::why::{
     Answer, ChainStep, Explainer, SEE_TIMELINE, Subject, UnanswerableQuestion,
 };
-use crate::trace::{EventKind, TraceEvent, service_text};
+use crate::trace::{EventKind, TaskPeriod, TraceEvent, service_text};
 use sim_core::{Slot, Time};
 use sim_engine::{Downtime, Fault, NodeNo, OutageCause, OutagePeriod, Site};
 use sim_node::{Access, AdminCommand, NodeRole, Notice, PauseReason, UnavailableCause};
@@ -91,6 +91,12 @@ impl Explainer<'_> {
 
         let mut answer = self.answer(claim, &triggers);
         answer.reason = Some(service_text::reason(&cause.service, &nodes, &self.names));
+        if let [node] = nodes[..]
+            && let Some(task) = downtime.periods().first().and_then(|it| self.task_behind(it))
+        {
+            let predicate = task.past_predicate(&self.names);
+            answer.reason = Some(format!("{} {predicate}", self.names.name(node)));
+        }
         let are_clients_cut_off = self.trace.service.clients.outages().iter().any(|period| {
             period.service.access == cause.service.access
                 && is_during(period, from)
@@ -188,12 +194,29 @@ impl Explainer<'_> {
         let (Some(node), Some(cause)) = (period.service.node, period.service.access.cause()) else {
             return Vec::new();
         };
+        if let Some(task) = self.task_behind(period) {
+            return vec![task.start];
+        }
         if cause == UnavailableCause::NoReplicas {
             return self.missing_replicas(node, earlier.len());
         }
         Vec::from_iter(
             earlier.iter().rposition(|event| causes_obstacle(event, cause, node, period)),
         )
+    }
+
+    /// Returns the save or the load because of which a node does not serve its slots.
+    fn task_behind(&self, period: &OutagePeriod) -> Option<&TaskPeriod> {
+        let cause = period.service.access.cause()?;
+        if !matches!(
+            cause,
+            UnavailableCause::Blocked
+                | UnavailableCause::Loading
+                | UnavailableCause::ClusterDown(_)
+        ) {
+            return None;
+        }
+        self.trace.tasks.silencing(period.service.node?, self.events_until(period.from))
     }
 
     /// Returns the events that left a master without replicas before event `end`: their exits, or

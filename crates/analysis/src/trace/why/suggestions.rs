@@ -203,7 +203,13 @@ impl Explainer<'_> {
         let episode = failures.episodes_of(id, self.trace.events.len()).find(|episode| {
             let was_down = matches!(
                 episode.cause,
-                Some(NoReplyCause::Dead | NoReplyCause::Paused | NoReplyCause::NewId)
+                Some(
+                    NoReplyCause::Dead
+                        | NoReplyCause::Paused
+                        | NoReplyCause::Saving
+                        | NoReplyCause::Loading
+                        | NoReplyCause::NewId
+                )
             );
             episode.fail_event.is_some()
                 || (was_down && episode.length(self.trace.ended_at) >= Span::secs(1))

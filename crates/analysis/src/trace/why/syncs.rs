@@ -1,11 +1,12 @@
-//! Explains why a replica cannot sync.
+//! Explains why a replica cannot sync, or takes long to.
 
 use crate::trace::why::addresses::{MASTER_LINK, master_link_owner};
 use crate::trace::why::target::ConditionInterval;
 use crate::trace::why::{Answer, Explainer, Subject, UnanswerableQuestion};
 use crate::trace::{FailedSync, FailedSyncEnd, describe_sync_failure};
-use sim_core::Time;
+use sim_core::{Span, Time};
 use sim_engine::NodeNo;
+use sim_node::DataTask;
 use sim_scenario::query::{ClientQuery, ReplyCheck};
 
 impl Explainer<'_> {
@@ -24,6 +25,10 @@ impl Explainer<'_> {
         });
         let lasting = periods.iter().find(|period| period.end == FailedSyncEnd::Ongoing);
         let Some(period) = lasting.or(periods.first()) else {
+            let (from, to) = at.map_or((Time::ZERO, None), |at| (at, Some(at + Span::micros(1))));
+            if let Some(answer) = self.explain_slow_sync(node, from, to) {
+                return Ok(answer);
+            }
             let when = if at.is_some() { "at that time" } else { "in this run" };
             let of = node.map(|node| format!(" of {}", self.names.name(node))).unwrap_or_default();
             let name = node.map_or("NODE", |node| self.names.name(node));
@@ -39,7 +44,7 @@ impl Explainer<'_> {
         Ok(self.answer_about_period(claim, period))
     }
 
-    /// Explains why a replication link is not up, if the replica's syncs fail during the interval.
+    /// Explains why a replication link is not up, if the replica's syncs fail or are slow during the interval.
     pub(super) fn explain_link_by_failed_sync(
         &self,
         subject: &Subject,
@@ -57,10 +62,55 @@ impl Explainer<'_> {
         let periods = self.trace.failed_syncs();
         let period = periods.iter().rfind(|period| {
             period.replica == replica && self.overlaps(period, interval.from, interval.to)
-        })?;
+        });
 
         let claim = self.describe_subject(subject, interval.holds);
+        let Some(period) = period else {
+            let answer = self.explain_slow_sync(Some(replica), interval.from, interval.to)?;
+            return Some(Answer { claim, ..answer });
+        };
         Some(Answer { to: interval.to, ..self.answer_about_period(claim, period) })
+    }
+
+    /// Explains an overflowing output buffer, or else the last long resync or load, of a replica at
+    /// some time from `from` to `to`.
+    fn explain_slow_sync(
+        &self,
+        node: Option<NodeNo>,
+        from: Time,
+        to: Option<Time>,
+    ) -> Option<Answer> {
+        let time_of = |event: usize| self.trace.events[event].at;
+        let is_asked = |replica: NodeNo, start: usize, end: Option<usize>| {
+            node.is_none_or(|node| node == replica)
+                && to.is_none_or(|to| time_of(start) < to)
+                && end.is_none_or(|end| time_of(end) > from)
+        };
+        let answer = |replica: NodeNo, reason: String, start: usize, end: Option<usize>| Answer {
+            reason: Some(reason),
+            from: Some(time_of(start)),
+            to: end.map(time_of),
+            ..self.answer(format!("{} is not synced", self.names.name(replica)), &[start])
+        };
+
+        let tasks = &self.trace.tasks;
+        let mut overflows = tasks.overflows.iter();
+        if let Some(overflow) = overflows.rfind(|it| is_asked(it.replica, it.drops[0], it.end)) {
+            let reason = overflow.describe(&self.names);
+            return Some(answer(overflow.replica, reason, overflow.drops[0], overflow.end));
+        }
+
+        let period = tasks.periods.iter().rfind(|period| {
+            let delays_sync = period.task == DataTask::Resync
+                || period.task == DataTask::StartupLoad && period.master.is_some();
+            delays_sync && is_asked(period.node, period.start, period.end)
+        })?;
+        let reason = if period.task == DataTask::Resync {
+            format!("it needs a full resync: {}", period.resync_times())
+        } else {
+            format!("it {}", period.past_predicate(&self.names))
+        };
+        Some(answer(period.node, reason, period.start, period.end))
     }
 
     fn answer_about_period(&self, claim: String, period: &FailedSync) -> Answer {

@@ -10,11 +10,13 @@ use std::sync::Arc;
 use crate::Node;
 use crate::config::Config;
 use crate::effect::key_log::{DropCause, WriteOrigin};
+use crate::effect::notice::{DataTask, TaskStage};
 use crate::effect::{Ctx, Effect, KnownDifference};
 use crate::persistence::append_only::{self, AofSyncState};
 use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
 use crate::persistence::files::ClosedAof;
 use crate::persistence::loading::key_delay;
+use crate::persistence::task_notices::report_task;
 use sim_core::{ByRelease, Millis, Rule, Since, Slot, Span, args};
 use sim_store::keys::rdb::{LoadError, RdbFormat};
 use sim_store::keys::{Ballast, Dump, Keyspace, USED_MEM_AT_CREATION};
@@ -302,7 +304,7 @@ impl Node {
     pub(crate) fn save(&mut self, ctx: &mut Ctx<'_>) {
         self.note_rdb_fsync(ctx);
         let dump = self.dump(ctx);
-        self.block_for_save(ctx, &dump);
+        self.block_for_save(ctx, &dump, DataTask::Save);
 
         let storage = &mut self.server.storage;
         storage.rdb_file = Some(Arc::new(dump));
@@ -319,13 +321,15 @@ impl Node {
     }
 
     /// Blocks the process for the time that it takes to write `dump` in the foreground.
-    fn block_for_save(&self, ctx: &mut Ctx<'_>, dump: &Dump) {
+    fn block_for_save(&self, ctx: &mut Ctx<'_>, dump: &Dump, task: DataTask) {
         let mut save_time = key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
         if dump.file_size() >= MIN_TIMED_SAVE_BYTES || !dump.ballast.is_empty() {
             save_time = save_time + dump.ballast.time_to_save(dump.file_size());
         }
         if save_time > Span::ZERO {
+            report_task(ctx, task, TaskStage::Started, save_time);
             ctx.out.effects.push(Effect::Sleep(save_time));
+            report_task(ctx, task, TaskStage::Finished, save_time);
         }
     }
 
@@ -495,7 +499,7 @@ impl Node {
         let mut keys = std::mem::take(&mut self.keys);
         self.add_snapshot_metadata(ctx, &mut keys);
         let dump = Dump::new(keys);
-        self.block_for_save(ctx, &dump);
+        self.block_for_save(ctx, &dump, DataTask::FinalSave);
 
         if LOGS_DUMP_SUMMARY.is_in(self.config.version.release()) {
             notice!(self, ctx, "{}", dump_summary(&dump));
