@@ -10,3 +10,4 @@ mod files;
 pub(crate) mod loading;
 mod slow_disk;
 pub(crate) mod storage;
+mod task_notices;

@@ -11,11 +11,13 @@ use std::sync::Arc;
 use crate::Node;
 use crate::config::Config;
 use crate::effect::key_log::{DropCause, WriteOrigin};
+use crate::effect::notice::{DataTask, TaskStage};
 use crate::effect::{Ctx, Effect};
 use crate::persistence::append_only::{self, AofSyncState};
 use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
 use crate::persistence::files::ClosedAof;
 use crate::persistence::loading::key_delay;
+use crate::persistence::task_notices::report_task;
 use sim_core::{ByRelease, Millis, Rule, Since, Slot, Span, args};
 use sim_store::keys::rdb::{LoadError, RdbFormat};
 use sim_store::keys::{Ballast, Dump, Keyspace, USED_MEM_AT_CREATION};
@@ -304,7 +306,7 @@ impl Node {
     /// Writes the RDB file synchronously (`SAVE`).
     pub(crate) fn save(&mut self, ctx: &mut Ctx<'_>) {
         let dump = self.dump(ctx);
-        self.block_for_save(ctx, &dump);
+        self.block_for_save(ctx, &dump, DataTask::Save);
         self.replace_rdb_file(ctx, Arc::new(dump));
 
         let storage = &mut self.server.storage;
@@ -314,13 +316,15 @@ impl Node {
     }
 
     /// Blocks the process for the time that it takes to write `dump` in the foreground.
-    fn block_for_save(&self, ctx: &mut Ctx<'_>, dump: &Dump) {
+    fn block_for_save(&self, ctx: &mut Ctx<'_>, dump: &Dump, task: DataTask) {
         let mut save_time = key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
         if dump.file_size() >= MIN_TIMED_SAVE_BYTES || !dump.ballast.is_empty() {
             save_time = save_time + dump.ballast.time_to_save(dump.file_size());
         }
         if save_time > Span::ZERO {
+            report_task(ctx, task, TaskStage::Started, save_time);
             ctx.out.effects.push(Effect::Sleep(save_time));
+            report_task(ctx, task, TaskStage::Finished, save_time);
         }
     }
 
@@ -490,7 +494,7 @@ impl Node {
         let mut keys = std::mem::take(&mut self.keys);
         self.add_snapshot_metadata(ctx, &mut keys);
         let dump = Dump::new(keys);
-        self.block_for_save(ctx, &dump);
+        self.block_for_save(ctx, &dump, DataTask::FinalSave);
         if self.has_slow_disk() {
             // The process may be killed after the rename, and before it exits.
             self.replace_rdb_file(ctx, Arc::new(Dump::new(dump.keys.without_journal())));
