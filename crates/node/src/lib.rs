@@ -59,9 +59,9 @@ pub use crate::effect::differences::ReachedDifferences;
 pub use crate::effect::key_log::{DropCause, KeyEvent, KeyLog, KeyName, WriteOrigin};
 pub use crate::effect::memory::{ByteSize, DEFAULT_MEMORY_BUDGET, MemoryExceeded, MemoryLedger};
 pub use crate::effect::notice::{
-    AdminCommand, ClusterSettings, Coverage, DataTask, FailEvidence, ManualFailoverKind,
-    ManualFailoverStage, NodeRole, PfailReason, PromotionBasis, SwitchCause, SyncFailure,
-    TaskStage, VoteDenial,
+    AdminCommand, ClusterSettings, Coverage, DataTask, ExceededLimit, FailEvidence,
+    ManualFailoverKind, ManualFailoverStage, NodeRole, PfailReason, PromotionBasis, SwitchCause,
+    SyncFailure, TaskStage, VoteDenial,
 };
 pub use crate::effect::prediction::{PredictedChange, PredictedWrite, PredictionRequests};
 pub use crate::effect::{
@@ -69,13 +69,12 @@ pub use crate::effect::{
     Notice, Outbox, UnmodelledRequests,
 };
 pub use crate::persistence::append_only::WRITE_BACK_AGE;
+pub use crate::persistence::existing_data::WriteRate;
 pub use crate::process::dataset::DatasetState;
 pub use crate::process::{Boot, Disk, HostProperties, Termination};
 pub use crate::replication::Replication;
-pub use crate::replication::background_writes::WriteRate;
 pub use crate::replication::downstream::Replica;
 pub use crate::replication::history::ReplicationHistory;
-pub use crate::replication::output_buffer::ExceededLimit;
 pub use crate::replication::upstream::{HandshakeStep, MasterLinkState};
 pub use crate::table::peer::Peer;
 pub use crate::table::reports::FailReport;

@@ -52,9 +52,9 @@ pub use crate::explicit_waits::with_explicit_waits;
 pub use crate::file::lesson::LessonTable;
 pub use crate::file::test::TestTable;
 pub use crate::file::{
-    ClusterTable, DataTable, Directive, Directives, DiskTable, HostTable, NetworkTable, NodeNames,
-    NodeTable, NodesConfValue, RepeatTable, ScenarioFile, ScriptStep, ScriptTable, SessionTable,
-    WorkloadTable,
+    ByteAmount, ClusterTable, DataTable, Directive, Directives, DiskTable, HostTable, NetworkTable,
+    NodeNames, NodeTable, NodesConfValue, RepeatTable, ScenarioFile, ScriptStep, ScriptTable,
+    SessionTable, WorkloadTable,
 };
 pub use crate::files::NodeFile;
 pub use crate::filters::{Filter, FilterOutput};

@@ -198,7 +198,7 @@ fn a_master_takes_no_background_writes_while_it_refuses_writes() {
 fn a_flush_deletes_the_data_and_a_node_overrides_its_shard() {
     let text = scenario(
         "redis-7.4",
-        "size = '20 GB', writes = '0'",
+        "size = '20 GB', writes = 0",
         "[[node]]\nport = 7004\nmember = true\ndata.size = '1.5gb'",
         "expect 7003 info used_memory_human = 20.00G; expect 7001 info used_memory_human = 1.50G; \
          on 7000 flushall; wait 100ms; expect 7003 info used_memory < 10000000; \
@@ -231,7 +231,7 @@ fn invalid_data_gets_a_located_error() {
         (formed, "data.size = '20 gigs'", "unknown unit `gigs`"),
         (formed, "data.size = '5000gb'", "must be at most `4096gb`"),
         (formed, "data.size = '99999999999999999999gb'", "too large"),
-        (formed, "data.load-speed = '0'", "must be at least `100kb`"),
+        (formed, "data.load-speed = 0", "must be at least `100kb`"),
         (formed, "node = [{ port = 7005, data.size = '1gb' }]", "in no shard"),
         (unformed, "data.size = '1gb'", "only a formed cluster starts with data"),
     ] {

@@ -187,6 +187,21 @@ pub fn capitalize(text: &str) -> String {
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
 }
 
+/// Formats a number of bytes with two or more digits, in the binary units of INFO.
+#[must_use]
+pub fn approx_bytes(bytes: u64) -> String {
+    let units = [(30_u32, "GB"), (20, "MB"), (10, "kB")];
+    let Some((shift, unit)) = units.into_iter().find(|(shift, _)| bytes >> *shift > 0) else {
+        return format!("{bytes} B");
+    };
+    let tenths: u64 = (bytes * 10 + (1_u64 << shift) / 2) >> shift;
+    if tenths >= 100 || tenths.is_multiple_of(10) {
+        format!("{} {unit}", (tenths + 5) / 10)
+    } else {
+        format!("{}.{} {unit}", tenths / 10, tenths % 10)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::trace::format::slots_phrase;
+use crate::trace::format::{approx_bytes, slots_phrase};
 use sim_core::SlotSet;
 use sim_node::KeyName;
 use sim_scenario::plan::Plan;
@@ -40,21 +40,11 @@ impl ShardDatasets {
     /// Returns a clause such as "the data of 1 shard (20 GB in slots 0-5460) was lost".
     pub(super) fn describe(&self, predicate: &str) -> String {
         let shards = plural(self.count, "shard");
-        let (size, slots) = (format_size(self.bytes), slots_phrase(&self.slots));
+        let (size, slots) = (approx_bytes(self.bytes), slots_phrase(&self.slots));
         let mut text = format!("the data of {shards} ({size} in {slots}) {predicate}");
         if self.other_keys > 0 {
             text += &format!(", along with {}", plural(self.other_keys, "other key"));
         }
         text
     }
-}
-
-/// Formats a size to one decimal, in the binary units of INFO.
-fn format_size(bytes: u64) -> String {
-    let units = [(30_u32, "GB"), (20, "MB"), (10, "kB")];
-    let Some((shift, unit)) = units.into_iter().find(|&(shift, _)| bytes >> shift > 0) else {
-        return format!("{bytes} bytes");
-    };
-    let number = format!("{:.1}", bytes as f64 / (1_u64 << shift) as f64);
-    format!("{} {unit}", number.trim_end_matches(".0"))
 }

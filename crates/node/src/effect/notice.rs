@@ -12,7 +12,6 @@
 use std::net::IpAddr;
 
 use crate::config::Config;
-use crate::replication::output_buffer::ExceededLimit;
 use crate::wire::packet::Epoch;
 use sim_core::text::number;
 use sim_core::{GroupIx, Millis, NodeId, NodeIx, Slot, Span, Timing, Version};
@@ -257,6 +256,15 @@ pub enum TaskStage {
     },
     Finished,
     Aborted,
+}
+
+/// The limit of an output buffer that a replica has exceeded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExceededLimit {
+    /// The hard limit, in bytes.
+    Hard(u64),
+    /// The soft limit, in bytes, for longer than it allows.
+    Soft(u64),
 }
 
 /// An administrative `CLUSTER` command that changes a node's view or role (§9).

@@ -1,11 +1,25 @@
-//! Gives a running server data that it is assumed to have had all along. None of this takes time.
+//! Gives a running server the data and the load that it is assumed to have had all along. None of this
+//! takes time.
 
 use std::sync::Arc;
 
 use crate::Node;
 use crate::effect::Ctx;
-use crate::replication::background_writes::WriteRate;
 use sim_store::keys::{Ballast, Dump, Keyspace};
+
+/// The rate at which a master replicates writes that are not simulated.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct WriteRate {
+    pub bytes_per_second: u64,
+    /// True if the rate is a guess. It then overflows no output buffer, because whether it does
+    /// depends on its exact value.
+    pub is_assumed: bool,
+}
+
+impl WriteRate {
+    /// The rate for a dataset whose size alone is known.
+    pub const ASSUMED: WriteRate = WriteRate { bytes_per_second: 100 << 10, is_assumed: true };
+}
 
 impl Node {
     /// Replaces the keys of a server that has just started.

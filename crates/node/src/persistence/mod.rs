@@ -5,7 +5,7 @@
 
 pub(crate) mod append_only;
 pub(crate) mod child;
-mod existing_data;
+pub(crate) mod existing_data;
 mod files;
 pub(crate) mod loading;
 mod slow_disk;

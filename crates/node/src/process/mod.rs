@@ -17,8 +17,8 @@ use std::sync::Arc;
 
 use crate::bus::FormedCluster;
 use crate::config::Config;
+use crate::persistence::existing_data::WriteRate;
 use crate::process::idle_cron::IdleCron;
-use crate::replication::background_writes::WriteRate;
 use sim_core::text::FileText;
 use sim_core::{Millis, NodeId, RngPurpose, RngStream, Seed, Span};
 use sim_store::keys::Keyspace;

@@ -14,20 +14,6 @@ const BATCHES_PER_BACKLOG: u64 = 10;
 /// A process that has been blocked for longer has made its clients wait, so they have written less.
 const LONGEST_BATCH: Millis = Millis(1_500);
 
-/// The rate at which a master replicates writes that are not simulated.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct WriteRate {
-    pub bytes_per_second: u64,
-    /// True if the rate is a guess. It then overflows no output buffer, because whether it does
-    /// depends on its exact value.
-    pub is_assumed: bool,
-}
-
-impl WriteRate {
-    /// The rate for a dataset whose size alone is known.
-    pub const ASSUMED: WriteRate = WriteRate { bytes_per_second: 100 << 10, is_assumed: true };
-}
-
 impl Node {
     /// Returns true if one batch a second, from the replication cron, would be too coarse.
     pub(crate) fn has_frequent_background_writes(&self) -> bool {

@@ -17,7 +17,7 @@
 //! [`history`].
 
 mod apply;
-pub(crate) mod background_writes;
+mod background_writes;
 mod backlog;
 mod client_list;
 mod cron;
@@ -28,7 +28,7 @@ mod full;
 mod handshake;
 pub(crate) mod history;
 mod info;
-pub(crate) mod output_buffer;
+mod output_buffer;
 mod pending_replicas;
 mod rejection;
 mod snapshot;

@@ -5,6 +5,7 @@
 //! stops reading. A master drops a replica that exceeds the limit, so a full resync can loop.
 
 use crate::Node;
+use crate::effect::notice::ExceededLimit;
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::replication::downstream::{Replica, ReplicaStage};
 use crate::wire::replication::{ReplMessage, StreamCommand};
@@ -15,15 +16,6 @@ const HARD_LIMIT_COVERS_BACKLOG: Since = Since::redis(7, 0);
 const SOCKET_BUFFER_BYTES: u64 = 4 << 20;
 /// A replica acknowledges once a second. After a longer silence, in seconds, it has stopped reading.
 const ACK_PATIENCE: i64 = 2;
-
-/// The limit of an output buffer that a replica has exceeded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ExceededLimit {
-    /// The hard limit, in bytes.
-    Hard(u64),
-    /// The soft limit, in bytes, for longer than it allows.
-    Soft(u64),
-}
 
 /// The stream that a replica has yet to read.
 #[derive(Debug, Clone, Default)]

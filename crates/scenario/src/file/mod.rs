@@ -119,14 +119,34 @@ pub(crate) const SPEED_MAX: u64 = 100 << 30;
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct DataTable {
     /// The `used_memory` of a shard's master, for example `20gb`. Default: `0`.
-    pub size: Option<Located<String>>,
+    pub size: Option<Located<ByteAmount>>,
     /// The bytes that a master replicates per second, for example `500kb`. Default: `0` without a
     /// size, or else `100kb`, which then overflows no output buffer.
-    pub writes: Option<Located<String>>,
+    pub writes: Option<Located<ByteAmount>>,
     /// The bytes of `size` that a server saves per second. Default: `100mb`.
-    pub save_speed: Option<Located<String>>,
+    pub save_speed: Option<Located<ByteAmount>>,
     /// The bytes of `size` that a server loads per second. Default: `100mb`.
-    pub load_speed: Option<Located<String>>,
+    pub load_speed: Option<Located<ByteAmount>>,
+}
+
+/// An amount of data.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum ByteAmount {
+    /// A number with a unit, such as `20gb`.
+    Text(String),
+    /// A number of bytes.
+    Bytes(u64),
+}
+
+impl Located<ByteAmount> {
+    pub(crate) fn text(&self) -> Located<String> {
+        let value = match &self.value {
+            ByteAmount::Text(text) => text.clone(),
+            ByteAmount::Bytes(bytes) => bytes.to_string(),
+        };
+        Located { value, span: self.span.clone() }
+    }
 }
 
 /// Network settings.

@@ -1,6 +1,8 @@
 //! Derives the size, the write rate and the save speed of each shard from INFO.
 
-use crate::file::{DataTable, Directive, NodeTable, SPEED_MAX, SPEED_MIN, ScenarioFile};
+use crate::file::{
+    ByteAmount, DataTable, Directive, NodeTable, SPEED_MAX, SPEED_MIN, ScenarioFile,
+};
 use crate::listing::{ListedCluster, ListedNode, NodeInfo};
 use crate::located::Located;
 use sim_node::ByteSize;
@@ -137,7 +139,7 @@ impl DataFigures {
             [(size, self.size), (writes, self.writes), (save_speed, self.save_speed)]
         {
             if value.is_none() {
-                *value = figure.map(|bytes| Located::new(value_text(bytes)));
+                *value = figure.map(|bytes| Located::new(ByteAmount::Text(value_text(bytes))));
             }
         }
     }

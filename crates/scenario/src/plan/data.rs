@@ -1,7 +1,7 @@
 //! Validates `[data]` and the `data` of `[[node]]`, which give each shard a size and a write rate.
 
 use crate::diagnostic::Diagnostic;
-use crate::file::{DataTable, SPEED_MAX, SPEED_MIN, ScenarioFile};
+use crate::file::{ByteAmount, DataTable, SPEED_MAX, SPEED_MIN, ScenarioFile};
 use crate::hash_tag::hash_tag;
 use crate::located::Located;
 use crate::plan::{NodePlan, Plan, ValueReader, header};
@@ -114,14 +114,15 @@ fn read(table: &DataTable, base: ShardData, reader: &mut ValueReader<'_>) -> Sha
     let size = |text: &str| in_range(units::bytes(text)?, 0, Ballast::BYTES_MAX);
     let speed = |text: &str| in_range(units::bytes_per_second(text)?, SPEED_MIN, SPEED_MAX);
     let rate = |text: &str| in_range(units::bytes_per_second(text)?, 0, SPEED_MAX).map(Some);
+    let text = |key: &Option<Located<ByteAmount>>| key.as_ref().map(Located::text);
 
     let Ballast { bytes, save_speed, load_speed } = base.ballast;
     let ballast = Ballast {
-        bytes: reader.parse_or("a size", table.size.as_ref(), bytes, size),
-        save_speed: reader.parse_or("a speed", table.save_speed.as_ref(), save_speed, speed),
-        load_speed: reader.parse_or("a speed", table.load_speed.as_ref(), load_speed, speed),
+        bytes: reader.parse_or("a size", text(&table.size).as_ref(), bytes, size),
+        save_speed: reader.parse_or("a speed", text(&table.save_speed).as_ref(), save_speed, speed),
+        load_speed: reader.parse_or("a speed", text(&table.load_speed).as_ref(), load_speed, speed),
     };
-    let writes = reader.parse_or("a rate", table.writes.as_ref(), base.writes, rate);
+    let writes = reader.parse_or("a rate", text(&table.writes).as_ref(), base.writes, rate);
     ShardData { ballast, writes }
 }
 

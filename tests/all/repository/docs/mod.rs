@@ -29,6 +29,7 @@ const SCENARIO: &str = include_str!("../../../../docs/scenario.md");
 const STEPS: &str = include_str!("../../../../docs/steps.md");
 const CONDITIONS: &str = include_str!("../../../../docs/conditions.md");
 const RUNBOOKS: &str = include_str!("../../../../docs/runbooks.md");
+const DATA: &str = include_str!("../../../../docs/data.md");
 const ENVIRONMENT: &str = include_str!("../../../../docs/tables/environment.md");
 const JSON: &str = include_str!("../../../../docs/tables/json.md");
 
@@ -282,7 +283,7 @@ fn every_key_is_described() {
         tables.filter_map(|table| table["properties"].as_object()).flatten().map(|(key, _)| key)
     {
         let shown = ["`{}", "[{}", "[[{}"].map(|form| form.replace("{}", key));
-        let pages = [SCENARIO, ENVIRONMENT, STEPS, RUNBOOKS, WORKLOADS, LESSONS, SNAPSHOTS];
+        let pages = [SCENARIO, DATA, ENVIRONMENT, STEPS, RUNBOOKS, WORKLOADS, LESSONS, SNAPSHOTS];
         let is_in = |page: &str| shown.iter().any(|form| page.contains(form));
         assert!(pages.into_iter().any(is_in), "{key}");
     }
@@ -290,7 +291,7 @@ fn every_key_is_described() {
 
 #[test]
 fn every_example_scenario_runs_to_completion() {
-    for document in [SCENARIO, STEPS, CONDITIONS, RUNBOOKS, WORKLOADS, LESSONS, SNAPSHOTS] {
+    for document in [SCENARIO, DATA, STEPS, CONDITIONS, RUNBOOKS, WORKLOADS, LESSONS, SNAPSHOTS] {
         let examples = blocks(document, "toml");
         assert!(!examples.is_empty());
         for example in sample(2, examples) {

@@ -10,6 +10,7 @@ use crate::report::whatif::{WhatifCaseResult, WhatifReport};
 use crate::report::words::join_names;
 use crate::whatif::data::{self, FigureSource};
 use crate::whatif::{self, Prediction};
+use sim_analysis::trace::format::approx_bytes;
 use sim_core::Span;
 use sim_engine::NodeNo;
 use sim_node::ExceededLimit;
@@ -20,20 +21,6 @@ use sim_store::keys::Ballast;
 const SLOWEST_SPEED: u64 = 50 << 20;
 const FASTEST_SPEED: u64 = 400 << 20;
 const SIZE_HINT: &str = "Add INFO to the listing, or use --set data.size=20gb.";
-
-/// Formats a number of bytes with two or more digits, in the binary units of INFO.
-fn approx_bytes(bytes: u64) -> String {
-    let units = [(30_u32, "GB"), (20, "MB"), (10, "kB")];
-    let Some((shift, unit)) = units.into_iter().find(|(shift, _)| bytes >> *shift > 0) else {
-        return format!("{bytes} B");
-    };
-    let tenths: u64 = (bytes * 10 + (1_u64 << shift) / 2) >> shift;
-    if tenths >= 100 || tenths.is_multiple_of(10) {
-        format!("{} {unit}", (tenths + 5) / 10)
-    } else {
-        format!("{}.{} {unit}", tenths / 10, tenths % 10)
-    }
-}
 
 /// Returns a phrase such as `20 GB per shard`.
 fn size_per_shard(prediction: &Prediction) -> String {
