@@ -35,6 +35,21 @@ fn explanation(project: &Project, finished: &Finished, options: &str) -> Finishe
 
 #[test]
 #[ignore = "slow"]
+fn a_procedure_that_restarts_servers_is_also_run_with_a_slow_load() {
+    let rollout = "rolling restart 7003 7000 same address for 1s prestop failover probe-period 1s";
+    let hasty = script(&[&format!("{rollout} readiness none")]);
+    let harm = "with 400 MB per shard, the script causes an outage of";
+    search(&hasty, "").assert(0, &["the script causes no outage", harm]);
+    search(&hasty, "--set data.size=0").assert(0, &[]).assert_lacks("per shard");
+
+    let patient = script(&[&format!("{rollout} readiness synced")]);
+    let row = "with a slow load ok 400 MB per shard";
+    search(&patient, "").assert(0, &[row]).assert_lacks("with 400 MB");
+    search(&script(&["failover 7003"]), "").assert(0, &[]).assert_lacks("slow load");
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_restart_that_wipes_a_shard_fails_although_the_script_writes_no_key() {
     let project = script(&["restart 7000"]);
     let finished = search(&project, &format!("{CACHE} --junit junit.xml"));

@@ -7,8 +7,6 @@ use sim_core::Span;
 use sim_engine::NodeNo;
 use sim_scenario::plan::{Plan, ShardData};
 
-/// The load of the second trial takes this many node timeouts, so that a failover completes.
-const SLOW_LOAD_TIMEOUTS: u64 = 4;
 /// The maximum number of runs of the second trial. Each simulates many minutes.
 const SLOW_LOAD_RUNS: u32 = 5;
 /// Outages that differ by less than this, plus a quarter of the shorter one, count as equal.
@@ -91,7 +89,7 @@ impl<'a> WhatifQuestion<'a> {
             return None;
         }
 
-        let data = largest(plan).loading_for(node_timeout(plan).times(SLOW_LOAD_TIMEOUTS));
+        let data = largest(plan).with_slow_load(node_timeout(plan));
         let mut question = self.clone();
         question.overrides.push(format!("data.size=\"{}\"", data.ballast.bytes));
         question.runs = self.runs.min(SLOW_LOAD_RUNS);

@@ -236,10 +236,10 @@ impl TaskScanner<'_> {
                     self.record_drop(index, master, replica, limit);
                 }
             }
-            EventKind::Notice(node, Notice::MasterLink { up: true }) => {
-                if self.stays_connected(index, node) {
-                    self.close_overflow(index, node);
-                }
+            EventKind::Notice(node, Notice::MasterLink { up: true })
+                if self.stays_connected(index, node) =>
+            {
+                self.close_overflow(index, node);
             }
             EventKind::Notice(node, Notice::Promoted { .. } | Notice::MasterSwitched(_)) => {
                 self.close_overflow(index, node);

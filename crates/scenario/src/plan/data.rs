@@ -56,6 +56,14 @@ impl ShardData {
         names
     }
 
+    /// Returns data that loads for long enough to complete a failover. It stands in for an unknown
+    /// size.
+    #[must_use]
+    pub fn with_slow_load(self, node_timeout: Span) -> ShardData {
+        const SLOW_LOAD_TIMEOUTS: u64 = 4;
+        self.loading_for(node_timeout.times(SLOW_LOAD_TIMEOUTS))
+    }
+
     /// Returns the dataset of a shard with these slots, unless it is empty.
     #[must_use]
     pub fn dataset(self, slots: &SlotSet) -> Option<Keyspace> {

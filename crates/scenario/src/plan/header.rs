@@ -16,7 +16,7 @@ pub(super) const START: Wall = Wall(1_622_073_600_000_000);
 pub const LIMIT: Span = Span::secs(3_600);
 /// The maximum time limit. It is far longer than any useful run, and small enough that timestamps
 /// cannot overflow.
-pub(super) const LIMIT_MAX: Span = Span::secs(366 * 86_400);
+pub const LIMIT_MAX: Span = Span::secs(366 * 86_400);
 /// The typical time to write a crash report.
 const CRASH_REPORT_TIME: Span = Span::millis(166);
 /// The typical time that a server takes to read a packet or accept a connection and then respond.

@@ -32,7 +32,7 @@ mod workloads;
 pub use crate::plan::builder::{ExtraStep, ScriptBuilder};
 pub use crate::plan::data::ShardData;
 pub use crate::plan::directive::bad_directive;
-pub use crate::plan::header::LIMIT;
+pub use crate::plan::header::{LIMIT, LIMIT_MAX};
 pub use crate::plan::lesson::{
     Check, Goal, GoalHistory, GoalIncident, Lesson, LessonStatistic, QuizQuestion,
 };

@@ -7,6 +7,7 @@
 mod keys;
 mod loss;
 mod script;
+pub(crate) mod slow_load;
 
 use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,7 @@ use script::{KeyedRun, KeyedScript};
 use sim_core::SlotSet;
 use sim_scenario::ScenarioFile;
 use sim_scenario::step::Operation;
+use slow_load::SlowLoadHarm;
 
 /// The start of the ID of such a run, which ends with its seed.
 const ID_PREFIX: &str = "keys-";
@@ -39,6 +41,8 @@ pub(crate) struct ExistingKeyResults {
     pub(crate) failed_step: Option<(UncheckedFailure, u64)>,
     #[serde(default, skip_serializing_if = "DifferenceNames::is_empty")]
     pub(crate) differences: DifferenceNames,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) slow_load: Option<SlowLoadHarm>,
 }
 
 /// Returns the argument of `--show` for the run with `seed`.
@@ -69,6 +73,7 @@ impl Campaign {
             loss: loss::worst(&runs, base, lines),
             failed_step: first_failed_step(&runs, base, lines),
             differences: DifferenceNames::union(runs.iter().map(|run| &run.differences)),
+            slow_load: SlowLoadHarm::of(&runs[0].script, &runs[0].plan, base, seeds[0]),
         })
     }
 

@@ -15,10 +15,10 @@ use crate::trial;
 use sim_core::{Ids, Span, Time};
 use sim_engine::{Observer, Subscription, WorldRecord};
 use sim_runner::{FailedStep, Options, Record, Sink, SinkHooks, StepProgress, cancellation};
-use sim_scenario::plan::{Plan, PlannedStep, auto_wait};
+use sim_scenario::plan::{LIMIT_MAX, Plan, PlannedStep, ShardData, auto_wait};
 use sim_scenario::query::{ClientQuery, QueryTarget};
 use sim_scenario::step::{Command, Step, StepKind, TimedStep};
-use sim_scenario::{Located, ScenarioFile, ScriptTable};
+use sim_scenario::{ByteAmount, Located, ScenarioFile, ScriptTable};
 
 /// The time in which the keys reach the replicas, and an AOF with `appendfsync everysec` is synced.
 const PROPAGATION_TIME: Span = Span::secs(2);
@@ -90,6 +90,26 @@ impl KeyedScript {
 
         let keys = Arc::new(keys);
         Some(KeyedScript { settings, keys, preamble, steps, omitted_checks: Vec::new() })
+    }
+
+    /// Returns true if the scenario, whose plan is `plan`, gives its data a size, even one of zero.
+    pub(super) fn states_size(&self, plan: &Plan) -> bool {
+        let has_size = self.settings.data.as_ref().is_some_and(|data| data.value.size.is_some());
+        has_size || plan.restart_time() > Span::ZERO
+    }
+
+    /// Returns this script for shards of some size, with time for each of the nodes to restart twice.
+    /// It ends only once the last sync is over.
+    pub(super) fn with_data(&self, data: ShardData, node_count: usize) -> KeyedScript {
+        let mut script = self.clone();
+        let size = Located::new(ByteAmount::Bytes(data.ballast.bytes));
+        script.settings.data.get_or_insert_default().value.size = Some(size);
+
+        let restarts = data.ballast.restart_time().times(2 * node_count as u64);
+        let limit = (time_limit(&script.settings) + restarts).min(LIMIT_MAX);
+        script.settings.limit = Some(Located::new(limit.to_string()));
+        script.steps.extend(self.steps.last().map(PlannedStep::settling_wait));
+        script
     }
 
     pub(super) fn file(&self, seed: u64) -> ScenarioFile {

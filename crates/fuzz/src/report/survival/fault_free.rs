@@ -1,6 +1,7 @@
 //! Reports the runs of a procedure without any fault.
 
 use crate::campaign::existing_keys::keyed_case_id;
+use crate::campaign::existing_keys::slow_load::SlowLoadHarm;
 use crate::campaign::fault_free_harm::{
     ExistingKeyLoss, FaultFreeHarm, FaultFreeLoss, KeyLossKind, LongOutage,
 };
@@ -12,7 +13,7 @@ use crate::report::harm::format_rounded;
 use crate::report::layout::{COLUMNS, wrap_with_indents};
 use crate::report::survival::table::RowResult;
 use crate::report::survival::{ScriptReport, numbered_step};
-use sim_analysis::trace::format::slots_phrase;
+use sim_analysis::trace::format::{approx_bytes, slots_phrase};
 use sim_core::Span;
 use sim_scenario::units::plural;
 
@@ -50,6 +51,54 @@ impl<'a> ScriptReport<'a> {
             "ok"
         };
         Some(("as written".to_owned(), RowResult::new(verdict, details)))
+    }
+
+    pub(super) fn slow_load(&self) -> Option<&'a SlowLoadHarm> {
+        self.report.stats.existing_keys.as_ref()?.slow_load.as_ref()
+    }
+
+    pub(super) fn slow_load_row(&self) -> Option<(String, RowResult)> {
+        let slow = self.slow_load()?;
+        let verdict = if slow.loses_data {
+            "loses data"
+        } else if !slow.is_finished {
+            "step fails"
+        } else if self.is_long_outage(slow) {
+            "outage"
+        } else {
+            "ok"
+        };
+        let details = format!("{} per shard, {}", approx_bytes(slow.bytes), slow_load_outage(slow));
+        Some(("with a slow load".to_owned(), RowResult::new(verdict, details)))
+    }
+
+    fn is_long_outage(&self, slow: &SlowLoadHarm) -> bool {
+        let base = self.report.campaign.and_then(|campaign| campaign.base.as_ref());
+        slow.stays_down || base.is_some_and(|base| slow.longest_outage_us > base.timeout.0)
+    }
+
+    /// Returns a clause on the harm of the script with a slow load, if it is worse than without.
+    pub(super) fn describe_slow_load(&self) -> Option<String> {
+        let slow = self.slow_load()?;
+        let own_outage_us = self.harm()?.longest_outage_us;
+        let is_already_down = self.long_outage().is_some_and(|outage| outage.last_line.is_none());
+        let is_longer = slow.stays_down || slow.longest_outage_us > 2 * own_outage_us;
+
+        let mut harms = Vec::new();
+        if self.is_long_outage(slow) && is_longer && !is_already_down {
+            harms.push(format!("causes {}", slow_load_outage(slow)));
+        }
+        if slow.loses_data && self.report.stats.script_loss().is_none() {
+            harms.push("LOSES DATA".to_owned());
+        }
+        if !slow.is_finished {
+            harms.push("does not finish".to_owned());
+        }
+        if harms.is_empty() {
+            return None;
+        }
+        let size = approx_bytes(slow.bytes);
+        Some(format!("with {size} per shard, the script {}", harms.join(" and ")))
     }
 
     fn harm(&self) -> Option<&'a FaultFreeHarm> {
@@ -207,8 +256,20 @@ fn describe_outage(harm: &FaultFreeHarm) -> String {
     }
 }
 
+fn slow_load_outage(slow: &SlowLoadHarm) -> String {
+    match slow.longest_outage_us {
+        _ if slow.stays_down => "an outage that lasts to the end".to_owned(),
+        0 => "no outage".to_owned(),
+        micros => format!("an outage of {}", format_outage(micros)),
+    }
+}
+
 fn longest_outage(harm: &FaultFreeHarm) -> String {
-    format_rounded(Span::millis(harm.longest_outage_us.div_ceil(1_000)))
+    format_outage(harm.longest_outage_us)
+}
+
+fn format_outage(micros: u64) -> String {
+    format_rounded(Span::millis(micros.div_ceil(1_000)))
 }
 
 fn describe_extent(loss: &ExistingKeyLoss) -> String {

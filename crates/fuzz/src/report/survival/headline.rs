@@ -161,6 +161,7 @@ impl SurvivalReport<'_> {
     fn caveats(&self) -> Vec<String> {
         let mut clauses = Vec::new();
         let Some(base) = &self.campaign.base else { return clauses };
+        clauses.extend(self.script.describe_slow_load());
         clauses.extend(self.describe_failed_restart());
         if let Some(written) = self.script.fault_free_runs()
             && let Some(failed) = &written.intermittent_failure

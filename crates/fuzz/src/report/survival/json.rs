@@ -109,6 +109,13 @@ impl ScriptReport<'_> {
             "lost_keys": written.harm.as_ref().map(|_| loss.map_or(0, |loss| loss.keys)),
             "lost_writes": written.harm.as_ref().map(|_| loss.map_or(0, |loss| loss.writes)),
             "exposed_after": self.exposure_after_script().is_some(),
+            "slow_load": self.slow_load().map(|slow| json!({
+                "size": slow.bytes,
+                "longest_outage_ms": slow.longest_outage_us.div_ceil(1_000),
+                "stays_down": slow.stays_down,
+                "loses_data": slow.loses_data,
+                "finished": slow.is_finished,
+            })),
         }))
     }
 }

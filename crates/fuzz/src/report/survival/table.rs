@@ -93,7 +93,8 @@ impl<'a> SurvivalReport<'a> {
         let during = self.script.script_row(result.step());
         match self.script.fault_free_row() {
             Some(written) => {
-                align_rows(std::iter::once(written).chain(during).chain(rows).collect())
+                let as_written = std::iter::once(written).chain(self.script.slow_load_row());
+                align_rows(as_written.chain(during).chain(rows).collect())
             }
             None => align_rows(rows.into_iter().chain(during).collect()),
         }
