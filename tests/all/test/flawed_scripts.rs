@@ -73,10 +73,7 @@ fn each_kind_of_flaw_fails_a_transcript_unless_it_is_allowed() {
 fn a_limit_of_the_model_fails_only_on_request() {
     for (kind, script) in [
         (IgnoredSetting, "on 7000 config set tcp-keepalive 60"),
-        (
-            KnownDifference,
-            "slow disk 7000 200ms; set bar 1; on 7000 save; on 7000 cluster saveconfig",
-        ),
+        (KnownDifference, "on 7000 config set appendonly yes; wait 1s; on 7000 debug reload"),
     ] {
         let text = scenario(script);
         assert_eq!(kinds(&text), [kind]);

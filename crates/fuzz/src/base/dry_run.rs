@@ -8,8 +8,8 @@ use std::rc::Rc;
 use crate::base::layout::{Layout, LayoutSnapshot};
 use crate::base::moved_slots::MovedSlots;
 use crate::base::topology::Topology;
-use crate::campaign::differences::DifferenceNames;
 use crate::trial;
+use crate::trial::differences::DifferenceNames;
 use crate::trial::promise::failed_step;
 use sim_core::{Ids, Seed, SlotSet, Span, Time};
 use sim_engine::{

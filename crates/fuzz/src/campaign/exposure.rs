@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::BaseScenario;
 use crate::campaign::Campaign;
-use crate::campaign::differences::DifferenceNames;
 use crate::exhaustive::survival::SurvivalFaultKind;
+use crate::trial::differences::DifferenceNames;
 
 /// The start of the ID of a test case.
 const ID_PREFIX: &str = "during-";

@@ -4,7 +4,6 @@
 //! failing test cases is shrunk.
 
 pub(crate) mod dedup;
-pub(crate) mod differences;
 pub(crate) mod effects;
 pub(crate) mod existing_keys;
 pub(crate) mod exposure;

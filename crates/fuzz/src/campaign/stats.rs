@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::differences::DifferenceNames;
 use crate::campaign::existing_keys::ExistingKeyResults;
 use crate::campaign::exposure::ExposureResults;
 use crate::campaign::failed_step::UncheckedFailure;
@@ -15,6 +14,7 @@ pub use crate::causes::failing_cases::FailingCases;
 use crate::causes::triage::FailureIndex;
 use crate::faults::kind::{FaultKind, FaultKindSet};
 use crate::trial::coverage::{BlindSpots, CoveragePoint};
+use crate::trial::differences::DifferenceNames;
 use crate::trial::harm::{CaseHarm, HarmCount, HarmKind};
 use crate::trial::replicas::UnsyncedReplica;
 use crate::trial::signature::Signature;

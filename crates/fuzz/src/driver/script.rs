@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::BaseScenario;
-use crate::campaign::differences::DifferenceNames;
 use crate::campaign::exposure::{ExposureReason, ExposureResults};
 use crate::campaign::script::{ScriptResult, script_failure};
 use crate::driver::error::CampaignResult;
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{CampaignRun, UnfinishedWork};
 use crate::report::reason_for_promise;
+use crate::trial::differences::DifferenceNames;
 use crate::trial::{self, PhaseProgress};
 use sim_runner::{Options, Sink};
 use sim_scenario::plan::Plan;

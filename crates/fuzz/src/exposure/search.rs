@@ -10,13 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rayon::prelude::*;
 
-use crate::campaign::differences::DifferenceNames;
 use crate::campaign::exposure::ScriptFault;
 use crate::campaign::stats::{CampaignStats, SurvivalCaseResult};
 use crate::exhaustive::PartitionUnit;
 use crate::exposure::points::{InjectionPoint, ScriptPrefix, ScriptScan};
 use crate::exposure::procedure::{Procedure, ScriptLoss};
 use crate::trial::checkpoint::Checkpoint;
+use crate::trial::differences::DifferenceNames;
 use crate::trial::signature::Signature;
 use crate::trial::{self, ClientImpact, LoggedTrial, PhaseProgress};
 use sim_core::{Seed, SharedSort, Time};

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::layout::{QuorumCounts, RedundancyGap};
-use crate::campaign::differences::DifferenceNames;
 use crate::campaign::exposure::{
     ExampleCase, ExposureReason, ExposureResults, ExposureWindow, ScriptCaseId, ScriptFault,
 };
@@ -13,6 +12,7 @@ use crate::exposure::points::{FaultTargets, InjectionPoint, POST_SCRIPT_TIME, Sc
 use crate::exposure::procedure::Procedure;
 use crate::exposure::search::{InjectionResult, SearchResults};
 use crate::exposure::seeds;
+use crate::trial::differences::DifferenceNames;
 use sim_core::{SharedSort, Span};
 use sim_engine::NodeNo;
 use sim_scenario::step::{Operation, StepKind};

@@ -12,12 +12,12 @@ use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::Campaign;
-use crate::campaign::differences::DifferenceNames;
 use crate::campaign::stats::CampaignStats;
 use crate::faults::kind::{FaultKind, FaultKindSet};
 use crate::model_check::outcome::ObservedOutcome;
 use crate::profile::Profile;
 use crate::trial::coverage::CoverageCounter;
+use crate::trial::differences::DifferenceNames;
 use crate::trial::promise::PromiseLog;
 use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};

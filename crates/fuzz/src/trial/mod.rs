@@ -4,6 +4,7 @@ pub(crate) mod change;
 pub(crate) mod checkpoint;
 mod clients;
 pub(crate) mod coverage;
+pub(crate) mod differences;
 pub(crate) mod experiment;
 pub(crate) mod find_first;
 pub(crate) mod harm;
@@ -31,9 +32,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::campaign::differences::DifferenceNames;
 pub(crate) use crate::trial::clients::ClientImpact;
 use crate::trial::coverage::CoverageCounter;
+use crate::trial::differences::DifferenceNames;
 use crate::trial::promise::{PromiseLog, failed_step, is_promise};
 use crate::trial::replicas::UnsyncedReplica;
 use crate::trial::signature::Signature;

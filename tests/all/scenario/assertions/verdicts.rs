@@ -43,7 +43,9 @@ fn every_entry_point_denies_the_same_warnings() {
 fn a_cluster_collects_the_warnings_of_its_steps() {
     let mut cluster = Cluster::build(Seed(7)).start().unwrap();
     assert_eq!(cluster.warnings(), [""; 0]);
-    cluster.steps(&["slow disk 7000 200ms", "set bar 1", "on 7000 save", "wait 1s"]).unwrap();
+    cluster
+        .steps(&["on 7000 config set appendonly yes", "wait 1s", "on 7000 debug reload"])
+        .unwrap();
     cluster.kill(7002).unwrap();
     cluster.wait_until(Span::secs(60), "cluster is ok").unwrap();
 
