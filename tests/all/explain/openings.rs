@@ -393,7 +393,7 @@ fn a_quorum_violation_does_not_list_its_victim_as_a_reporter() {
     let project = Project::with(&[]);
     let cuts = ["cut 7000 <-> 7004", "cut 7000 <-> 7005"];
     let output = unwrapped(Finished::of(project.command("challenge 5").args(cuts))).stdout;
-    assert!(output.contains("towards the quorum (7004 marked 7000 as FAIL)"), "{output}");
+    assert!(output.contains("7004 marks 7000 as FAIL, although every master"), "{output}");
 }
 
 #[test]
