@@ -37,9 +37,9 @@ fn explanation(project: &Project, finished: &Finished, options: &str) -> Finishe
 #[ignore = "slow"]
 fn a_procedure_that_restarts_servers_is_also_run_with_a_slow_load() {
     let rollout = "rolling restart 7003 7000 same address for 1s prestop failover probe-period 1s";
-    let hasty = script(&[&format!("{rollout} readiness none")]);
+    let hasty = script(&[&format!("{rollout} readiness cluster-ok min-ready 7s")]);
     let harm = "with 400 MB per shard, the script causes an outage of";
-    search(&hasty, "").assert(0, &["the script causes no outage", harm]);
+    search(&hasty, "").assert(0, &["loses no key", harm]);
     search(&hasty, "--set data.size=0").assert(0, &[]).assert_lacks("per shard");
 
     let patient = script(&[&format!("{rollout} readiness synced")]);

@@ -73,7 +73,10 @@ fn each_kind_of_flaw_fails_a_transcript_unless_it_is_allowed() {
 fn a_limit_of_the_model_fails_only_on_request() {
     for (kind, script) in [
         (IgnoredSetting, "on 7000 config set tcp-keepalive 60"),
-        (KnownDifference, "on 7000 config set appendonly yes; wait 1s; on 7000 debug reload"),
+        (
+            KnownDifference,
+            "upgrade 7003 to 7.0.15; upgrade 7004 to 7.2.0; restart 7003 7004; wait 10s",
+        ),
     ] {
         let text = scenario(script);
         assert_eq!(kinds(&text), [kind]);

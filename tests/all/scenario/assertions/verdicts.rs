@@ -44,7 +44,12 @@ fn a_cluster_collects_the_warnings_of_its_steps() {
     let mut cluster = Cluster::build(Seed(7)).start().unwrap();
     assert_eq!(cluster.warnings(), [""; 0]);
     cluster
-        .steps(&["on 7000 config set appendonly yes", "wait 1s", "on 7000 debug reload"])
+        .steps(&[
+            "upgrade 7000 to 7.0.15",
+            "upgrade 7001 to 7.2.0",
+            "restart 7000 7001",
+            "wait 10s",
+        ])
         .unwrap();
     cluster.kill(7002).unwrap();
     cluster.wait_until(Span::secs(60), "cluster is ok").unwrap();
