@@ -10,8 +10,9 @@ use crate::report::{CampaignReport, entry, remedy};
 use sim_scenario::units::plural;
 
 const LINES_MAX: usize = 30;
-/// The room for the counterexample and its remedy, if they were printed before the report.
+/// The least room for the counterexample and its remedy, if they were printed before the report.
 const COUNTEREXAMPLE_LINES: usize = 14;
+const CANDIDATE_REMEDY_LINES: usize = 4;
 /// With more promises than this, those that have held are only counted.
 const LISTED_PROMISES_MAX: usize = 3;
 
@@ -21,7 +22,6 @@ pub(super) fn lines(report: &CampaignReport<'_>, impact: &ImpactReport<'_>) -> V
     verdict.extend(report.caveat_lines());
     let mut table = Vec::new();
     if !report.leads_with_impact() {
-        verdict.extend(promise_lines(report));
         table.push(String::new());
         table.extend(wrap_and_split_words(&impact.title()));
     }
@@ -34,13 +34,23 @@ pub(super) fn lines(report: &CampaignReport<'_>, impact: &ImpactReport<'_>) -> V
     }
     let summary = summary_lines(report);
 
-    // The bounds qualify a verdict. Without one, they give way to the examples.
-    let notes = note_lines(report);
     let mut fixed = verdict.len() + remedy.len() + table.len() + 1 + summary.len();
-    if report.counterexample.is_some() {
-        fixed += COUNTEREXAMPLE_LINES;
+    fixed += counterexample_height(report);
+
+    if !report.leads_with_impact() {
+        let mut promises = promise_lines(report, LISTED_PROMISES_MAX);
+        if report.counterexample.is_some() && fixed + promises.len() > LINES_MAX {
+            promises = promise_lines(report, LISTED_PROMISES_MAX - 1);
+        }
+        fixed += promises.len();
+        verdict.extend(promises);
     }
-    let needs_notes = !report.leads_with_impact() || impact.is_exhaustive();
+
+    // The bounds qualify a verdict. Without one, they give way to the examples. A counterexample holds
+    // whatever they are.
+    let notes = note_lines(report);
+    let is_crowded_out = report.counterexample.is_some() && fixed + notes.len() > LINES_MAX;
+    let needs_notes = (!report.leads_with_impact() || impact.is_exhaustive()) && !is_crowded_out;
     if needs_notes {
         fixed += notes.len();
     }
@@ -57,19 +67,27 @@ pub(super) fn lines(report: &CampaignReport<'_>, impact: &ImpactReport<'_>) -> V
     lines
 }
 
-fn promise_lines(report: &CampaignReport<'_>) -> Vec<String> {
+/// Returns the number of lines that may have been printed before the report.
+fn counterexample_height(report: &CampaignReport<'_>) -> usize {
+    let Some(finding) = report.counterexample else { return 0 };
+    let entry = entry::text(finding, true, &report.context.replay, report.replays);
+    COUNTEREXAMPLE_LINES.max(entry.lines().count() + CANDIDATE_REMEDY_LINES)
+}
+
+/// Describes the promises, of which at most `listed_max` get their own lines.
+fn promise_lines(report: &CampaignReport<'_>, listed_max: usize) -> Vec<String> {
     let promises = &report.verdict.promises;
     let mut lines = Vec::new();
     let mut others = 0;
     for result in promises {
-        if promises.len() <= LISTED_PROMISES_MAX || result.is_broken() || result.is_untested() {
+        if promises.len() <= listed_max || result.is_broken() || result.is_untested() {
             lines.push(format!("{}: {}", result.step(), report.promise_summary(result)));
         } else {
             others += 1;
         }
     }
-    if lines.len() > LISTED_PROMISES_MAX {
-        let omitted = lines.split_off(LISTED_PROMISES_MAX - 1).len();
+    if lines.len() > listed_max {
+        let omitted = lines.split_off(listed_max - 1).len();
         lines.push(format!("and {omitted} more that failed or could not be checked"));
     }
     if others > 0 {
