@@ -54,6 +54,7 @@ fn every_collected_weakness_has_a_known_cause() {
 /// other weakness also ends the violation.
 const CAUSES: &[(&str, &str)] = &[
     ("all_nodes_move", "all-addresses-change"),
+    ("assignment_costs_a_vote", "assignment-without-epoch"),
     ("assignment_strands_a_replica", "assignment-without-epoch"),
     ("bump_during_a_manual_failover", "epoch-bump-beats-election"),
     ("clock_ends_a_pause", "clock-jumps"),
@@ -156,6 +157,18 @@ fn weakness_that_the_release_has_fixed_is_new() {
         name("scenarios/found/refused_for_ever", &regression),
         "new: altered +refusals-explain"
     );
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_weakness_that_masks_another_is_named_with_it() {
+    let Some(ViolationCause::MultipleIssues(issues)) =
+        cause("tests/data/two_stacked_weaknesses", &[])
+    else {
+        panic!("the violation is not attributed to two weaknesses");
+    };
+    let ids = Vec::from_iter(issues.iter().map(|issue| issue.id.as_str()));
+    assert_eq!(ids, ["stale-demotion-accepted", "demoted-master-data-age"]);
 }
 
 #[test]

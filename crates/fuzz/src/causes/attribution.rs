@@ -144,6 +144,27 @@ impl<'a> FailingRun<'a> {
         self.confirm_single_issue(&self.other_shard_suspects)
             .or_else(|| self.confirm_side_effect())
             .or_else(|| self.confirmed_partial_match())
+            .or_else(|| self.confirm_masked_issue())
+    }
+
+    /// Returns a suspect and a second weakness, which causes the same violation once the suspect is
+    /// fixed. Their fixes together must end it with every seed.
+    fn confirm_masked_issue(&self) -> Option<ConfirmedCause> {
+        let Experiment { plan, target, .. } = &self.experiment;
+        for &first in &self.suspects {
+            let Some(fixed) = first.fix.and_then(|fix| with_change(plan, fix)) else { continue };
+            let Some(run) = FailingRun::of(fixed, target) else { continue };
+            for second in run.suspects {
+                if second.fix.is_none() || self.suspects.contains(&second) {
+                    continue;
+                }
+                if let Some(change) = self.test_rule_change(&with_fixes(plan, &[first, second])) {
+                    let cause = ViolationCause::MultipleIssues(vec![first, second]);
+                    return Some(ConfirmedCause { cause, change });
+                }
+            }
+        }
+        None
     }
 
     /// Returns a weakness whose fix ends the violation and its harm with every seed, although its entry

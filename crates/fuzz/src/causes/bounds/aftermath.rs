@@ -175,11 +175,22 @@ impl Aftermath {
 
         let voters = view.voters();
         let willing = voters.iter().filter_map(|&id| self.view.named(id)).filter(|&voter| {
-            self.are_connected(candidate, voter) && self.view.node(voter).marks_failed(master)
+            self.are_connected(candidate, voter)
+                && self.view.node(voter).marks_failed(master)
+                && !self.disputes_moved_slot(voter, candidate, master)
         });
         if willing.count() >= majority(voters.len()) {
             *self.fair_elections.entry((master, candidate)).or_default() += 1;
         }
+    }
+
+    /// Returns true if `voter` has another owner for a slot of `master` that an operator has moved.
+    /// It may then rightly refuse its vote (§8.4).
+    fn disputes_moved_slot(&self, voter: NodeNo, candidate: NodeNo, master: NodeIx) -> bool {
+        let owner = |node: NodeNo, slot: Slot| self.view.node(node).slots().owner(slot);
+        let mut claimed =
+            self.moved_slots.iter().filter(|&slot| owner(candidate, slot) == Some(master));
+        claimed.any(|slot| owner(voter, slot).is_some_and(|other| other != master))
     }
 
     fn expect_fail_messages(&mut self, at: Time, sender: NodeNo, failed: NodeIx) {
