@@ -603,7 +603,7 @@ impl dyn Backend<'_> + '_ {
         self.report_stalled_pod(pod.node, StallReason::NeverReady, remaining, &text)
     }
 
-    /// Like [`Self::report_pod`], for the event with which a step gives up.
+    /// Like `report_pod`, for the event with which a step gives up.
     fn report_stalled_pod(
         &mut self,
         node: NodeNo,
