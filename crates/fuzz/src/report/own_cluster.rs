@@ -46,11 +46,11 @@ pub(super) fn lines(report: &CampaignReport<'_>, impact: &ImpactReport<'_>) -> V
         verdict.extend(promises);
     }
 
-    // The bounds qualify a verdict. Without one, they give way to the examples. A counterexample holds
-    // whatever they are.
+    // The bounds qualify a verdict. Without one, they give way to the examples. Those of a random
+    // search also give way to a counterexample.
     let notes = note_lines(report);
     let is_crowded_out = report.counterexample.is_some() && fixed + notes.len() > LINES_MAX;
-    let needs_notes = (!report.leads_with_impact() || impact.is_exhaustive()) && !is_crowded_out;
+    let needs_notes = impact.is_exhaustive() || !(report.leads_with_impact() || is_crowded_out);
     if needs_notes {
         fixed += notes.len();
     }
