@@ -7,6 +7,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::existing;
 use crate::cli::input::warn;
 use crate::cli::load::print_notes;
+use crate::cli::progress::Progress;
 use sim_advice::diagnosis::{Diagnosis, Excerpt, Staleness};
 use sim_advice::incident::{FailoverOutcome, LogAnalysis};
 use sim_advice::report::diagnosis::{DiagnosisReport, excerpt};
@@ -78,7 +79,10 @@ pub(super) fn diagnose_listings(
     }
     print_notes(&diagnosis.cluster().notes);
 
+    let progress = Progress::start(|_| "simulating the cluster and its repairs".to_owned());
     let findings = diagnosis.findings();
+    drop(progress);
+
     let report = DiagnosisReport { diagnosis: &diagnosis, findings: &findings };
     match args.format {
         DiagnoseFormat::Text => report.text(out)?,

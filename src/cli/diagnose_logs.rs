@@ -13,6 +13,7 @@ use crate::cli::existing::invalid_version;
 use crate::cli::input::{self, BYTES_MAX, note, warn};
 use crate::cli::load::name;
 use crate::cli::output::{OutputFile, OutputKind};
+use crate::cli::progress::Progress;
 use sim_advice::incident::{IncidentScenario, LogAnalysis, LogError, LogReader, REPLAY_HEADER};
 use sim_advice::report::IncidentReport;
 use sim_core::Version;
@@ -61,7 +62,9 @@ fn diagnose_logs(
         diagnose_listings(listing_files, None, args, &mut io::sink())?;
     }
 
+    let progress = Progress::start(|_| "analysing the logs".to_owned());
     let analysis = LogAnalysis::of(logs, cluster.as_ref(), &views).map_err(log_error)?;
+    drop(progress);
     if let Some(path) = &args.scenario {
         write_scenario(path, args, &analysis, cluster.as_ref())?;
     }
@@ -134,6 +137,9 @@ fn read(args: &DiagnoseArgs) -> CliResult<(Option<LogReader>, Vec<NamedText>)> {
     // The text that is left of each log file once its log lines are removed.
     let mut remainders = Vec::new();
 
+    // Standard input may be waiting for the user, or for a command that shows its own progress.
+    let reads_stdin = args.files.iter().any(|path| input::is_stdin(path));
+    let progress = (!reads_stdin).then(|| Progress::start(|_| "reading the files".to_owned()));
     for path in &args.files {
         let read_error =
             |error| CliError::Read { name: name(path), error, hint: EXPECTED.to_owned() };
@@ -159,6 +165,8 @@ fn read(args: &DiagnoseArgs) -> CliResult<(Option<LogReader>, Vec<NamedText>)> {
         reject_other_formats(path, &text)?;
         listing_files.push((name(path), text));
     }
+
+    drop(progress);
 
     // The file of a node that did not answer may be empty.
     if has_logs || listing_files.iter().any(|(_, text)| !text.trim_ascii().is_empty()) {
@@ -303,7 +311,10 @@ fn write_scenario(
         None => analysis.origin.map_or(Version::newest(), Origin::version),
     };
 
-    let Some(scenario) = IncidentScenario::of(analysis, cluster, version) else {
+    let progress = Progress::start(|_| "reproducing the incident".to_owned());
+    let scenario = IncidentScenario::of(analysis, cluster, version);
+    drop(progress);
+    let Some(scenario) = scenario else {
         let message = "cannot write a scenario, because the logs do not show how a master failed";
         let hint = "run the command without `--scenario` to see what is missing";
         return Err(CliError::usage(message, hint));

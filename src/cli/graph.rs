@@ -5,16 +5,20 @@ use std::io;
 use crate::cli::args::GraphArgs;
 use crate::cli::error::{CliResult, parse_time, print_failure};
 use crate::cli::load::load_to_run;
+use crate::cli::progress::Progress;
 use sim_engine::{ProcessStatus, Site, World};
-use sim_runner::{Options, Silence};
+use sim_runner::Options;
 use sim_scenario::plan::Plan;
 
 pub(super) fn run(args: &GraphArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
     let until = parse_time("--at", args.at.as_ref(), &plan)?;
     let options = Options { until, ..Options::default() };
-    let finished = sim_runner::run(&plan, &options, &mut Silence);
+    let progress = Progress::for_run(&plan, until);
+    let finished = sim_runner::run(&plan, &options, &mut progress.sink());
     let dot = finished.world.graph().to_dot(|site| name(&plan, &finished.world, site));
+    drop(progress);
+
     write!(out, "{dot}")?;
     if let Some(failure) = &finished.summary.failure {
         print_failure(err, &plan, failure);

@@ -6,6 +6,7 @@ use crate::cli::args::ScenarioArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::examples;
 use crate::cli::input::{ScenarioFiles, is_stdin, note, read};
+use crate::cli::progress::Progress;
 use crate::cli::servers::ServerArgs;
 use crate::cli::warnings::print_warnings;
 use sim_analysis::sweep::Seeds;
@@ -31,7 +32,10 @@ pub(super) fn load(path: &Path, overrides: &[String]) -> CliResult<Plan> {
 
 /// Loads the text of the scenario at `path`, and prints its notes and warnings.
 pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
+    let progress = Progress::start(|_| "reading the scenario".to_owned());
     let plan = load_quietly(path, text, overrides)?;
+    drop(progress);
+
     print_diagnostics(&plan);
     Ok(plan)
 }

@@ -9,12 +9,12 @@ use crate::cli::load::{load_text, load_with_and_without, name, text};
 use crate::cli::masked_scenario::MaskedScenario;
 use crate::cli::nodes::named;
 use crate::cli::output::{OutputFile, OutputKind};
-use crate::cli::progress::{Progress, ProgressSink};
+use crate::cli::progress::Progress;
 use crate::cli::servers::{RealServers, reject_as_option};
 use crate::cli::timeline::record_real;
 use crate::page::{NODES_MAX, PageData, RecordedRun, write_page};
 use sim_engine::NodeNo;
-use sim_runner::Silence;
+use sim_runner::Sink;
 use sim_scenario::plan::Plan;
 
 /// Pages are recognised by their title.
@@ -35,9 +35,11 @@ pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
     let runs = load_runs(args, real.as_ref())?;
     let output = OutputFile::at(&args.output, PAGE_FILES)?;
 
+    let longest = runs.iter().map(|run| &run.plan).max_by_key(|plan| plan.header.limit);
+    let progress = Progress::for_run(longest.expect("a page has a run"), None);
     let mut recordings = Vec::new();
     for run in &runs {
-        recordings.push(record_run(run, real.as_ref())?);
+        recordings.push(record_run(run, real.as_ref(), &mut progress.sink())?);
     }
     let data: Vec<PageData<'_>> = runs
         .iter()
@@ -45,6 +47,7 @@ pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
         .map(|(run, recording)| recording.data(&run.name, &run.node_filter).packed())
         .collect();
     output.write(|file| write_page(&data, file))?;
+    drop(progress);
 
     let mut status = ExitStatus::Success;
     for (run, recording) in runs.iter().zip(&recordings) {
@@ -129,9 +132,11 @@ fn selected_nodes(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     Err(CliError::Usage { message, hint })
 }
 
-fn record_run<'a>(run: &'a LoadedRun, real: Option<&RealServers>) -> CliResult<RecordedRun<'a>> {
-    let progress = &Progress::for_run(&run.plan, None);
-    let sink = &mut ProgressSink { sink: Silence, progress };
+fn record_run<'a>(
+    run: &'a LoadedRun,
+    real: Option<&RealServers>,
+    sink: &mut dyn Sink,
+) -> CliResult<RecordedRun<'a>> {
     match real {
         Some(real) => {
             RecordedRun::record(sink, |options, sink| record_real(real, &run.plan, options, sink))

@@ -14,7 +14,9 @@ use std::time::Duration;
 
 use crate::cli::input::note;
 use sim_core::Time;
-use sim_runner::{CliStart, Record, Sink, SinkHooks, StepProgress, Stopwatch};
+use sim_runner::{
+    CliStart, Record, RecordEvent, Silence, Sink, SinkHooks, StepProgress, Stopwatch,
+};
 use sim_scenario::plan::{Plan, PlannedStep};
 
 /// The time without output after which the progress line appears.
@@ -26,6 +28,9 @@ const FIRST_LOG_DELAY: Duration = Duration::from_secs(10);
 const LOG_INTERVAL_MAX: Duration = Duration::from_secs(600);
 /// The interval at which the progress line is redrawn.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The position of a run's indicator once the run has ended.
+const ANALYSING: u64 = u64::MAX;
 
 /// Whether this is a build such as that of `cargo run`. No optimised profile has debug assertions.
 const IS_UNOPTIMISED: bool = cfg!(debug_assertions);
@@ -87,7 +92,13 @@ impl Progress {
     /// Starts the indicator. `describe` formats the current position. Nothing is shown unless stderr
     /// is a terminal.
     pub(super) fn start(describe: impl Fn(u64) -> String + Send + 'static) -> Progress {
+        Progress::resume(Stopwatch::start(), describe)
+    }
+
+    /// Like [`Progress::start`], for a phase of work that began on `clock`.
+    fn resume(clock: Stopwatch, describe: impl Fn(u64) -> String + Send + 'static) -> Progress {
         let mut progress = Progress::with_terminal(Box::new(io::stderr()));
+        progress.clock = clock;
         progress.shares_terminal = io::stdout().is_terminal();
         if io::stderr().is_terminal() {
             progress.draw(SHOW_DELAY, describe);
@@ -95,17 +106,29 @@ impl Progress {
         progress
     }
 
-    /// Starts an indicator for a run. The run ends no later than `until` or the plan's time limit.
+    /// Starts an indicator for a run and its analysis. The run ends no later than `until` or the
+    /// plan's time limit.
     pub(super) fn for_run(plan: &Plan, until: Option<Time>) -> Progress {
         let end = until.map_or(plan.header.limit.0, |until| until.0.min(plan.header.limit.0));
         // The cost of a single run is not known in advance.
         let build = if IS_UNOPTIMISED { " (unoptimised)" } else { "" };
-        let describe = move |now| virtual_time(now, end) + build;
+        let describe = move |position| match position {
+            ANALYSING => format!("analysing the run{build}"),
+            now => virtual_time(now, end) + build,
+        };
         if plan.nodes.len() >= SLOW_BUILD_NODES_MIN {
             Progress::start_logged(describe)
         } else {
             Progress::start(describe)
         }
+    }
+
+    /// Starts an indicator for the search for the cause of a failure. The run began on `clock`.
+    pub(super) fn for_cause(clock: Stopwatch) -> Progress {
+        Progress::resume(clock, |position| match position {
+            ANALYSING => "finding the cause".to_owned(),
+            now => format!("finding the cause, at {} s of virtual time", now / 1_000_000),
+        })
     }
 
     /// Like [`Progress::start`], but logs occasional lines when stderr is not a terminal.
@@ -184,6 +207,18 @@ impl Progress {
     /// Advances the position by one.
     pub(super) fn increment(&self) {
         self.position.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Erases the line, so that the caller can write to stderr. It reappears after the usual delay.
+    pub(super) fn hide(&self) {
+        let mut state = self.line.lock();
+        state.show("");
+        state.since_output = Stopwatch::start();
+    }
+
+    /// Returns a sink that only reports the progress of a run.
+    pub(super) fn sink(&self) -> ProgressSink<'_, Silence> {
+        ProgressSink { sink: Silence, progress: self }
     }
 
     /// Returns a writer that erases the progress line before writing to `out`.
@@ -314,6 +349,9 @@ pub(super) struct ProgressSink<'a, S> {
 
 impl<S: Sink> Sink for ProgressSink<'_, S> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if matches!(record.what, RecordEvent::End(_)) {
+            self.progress.set(ANALYSING);
+        }
         self.sink.record(record)
     }
 

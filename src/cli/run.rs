@@ -18,7 +18,7 @@ use sim_runner::report::Transcript;
 use sim_runner::report::json::JsonLines;
 use sim_runner::report::stats::{RealStatsTable, StatsTable};
 use sim_runner::warnings::{self, CollectOptions, ScenarioWarnings};
-use sim_runner::{Ending, Finished, LiveLogs, Options, Silence, Sink, Stopwatch};
+use sim_runner::{EndedRun, Ending, LiveLogs, Options, Sink, Stopwatch};
 use sim_scenario::Warning;
 use sim_scenario::durations::human_readable;
 use sim_scenario::plan::Plan;
@@ -36,14 +36,13 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     let stopwatch = Stopwatch::start();
     let mut notes = Vec::new();
     let mut reported = ReportedLosses::default();
-    let (Finished { summary, report, world, .. }, run_warnings) =
-        execute(args, &plan, &options, out, &mut notes, |sink| {
-            // Without a transcript, the user sees no report of a workload.
-            if args.quiet {
-                return sim_runner::run_with_data_record(&plan, &options, sink);
-            }
-            sim_runner::run_with_data_record(&plan, &options, &mut reported.watch(sink))
-        })?;
+    let (mut run, run_warnings) = execute(args, &plan, &options, out, &mut notes, |sink| {
+        // Without a transcript, the user sees no report of a workload.
+        if args.quiet {
+            return EndedRun::of(&plan, &options, sink);
+        }
+        EndedRun::of(&plan, &options, &mut reported.watch(sink))
+    })?;
     let wall_time = stopwatch.elapsed();
     out.flush()?;
     print_run_notes(&notes);
@@ -52,10 +51,21 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     warnings.add_run(plan.header.seed, run_warnings);
     let warning_status = args.warnings.report(&plan, &warnings, err);
 
+    // Finding the cause of a failure continues the run.
+    let summary = run.summary.clone();
+    let report = run.report.take();
+    let loss_note = reported.note(&plan, run.world());
+
     // A write error on stderr must not replace the run's exit code.
     if let Some(failure) = &summary.failure {
         print_failure(err, &plan, failure);
-        let _ = write!(err, "{}", cause::describe(&plan, plan.header.seed, failure, width()));
+        let cause = cause::describe_ended_run(
+            &plan,
+            run,
+            width(),
+            &mut Progress::for_cause(stopwatch).sink(),
+        );
+        let _ = write!(err, "{cause}");
     }
     let status = report_violations(args, &plan, summary.ending, report, err);
     if args.stats {
@@ -64,7 +74,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
 
     // The report of `--check` lists the losses itself.
     if !args.check
-        && let Some(text) = reported.note(&plan, &world)
+        && let Some(text) = loss_note
     {
         let _ = writeln!(err, "note: {text}");
     }
@@ -231,8 +241,7 @@ fn execute<T>(
     if args.quiet {
         // The other notes need replays, and are about the transcript.
         let wanted = CollectOptions { failed_steps: true, notes: false };
-        let (result, found) =
-            warnings::collect(&mut ProgressSink { sink: Silence, progress }, wanted, run);
+        let (result, found) = warnings::collect(&mut progress.sink(), wanted, run);
         let failures = found.failed_steps.iter().filter(|failure| !failure.has_warning);
         notes.extend(failures.map(|failure| failure.note(plan, "")));
         return Ok((result, found.warnings));

@@ -6,14 +6,14 @@ use crate::cli::args::{TimelineArgs, TimelineFormat};
 use crate::cli::error::{CliError, CliResult, parse_time, print_failure};
 use crate::cli::load::load_to_run;
 use crate::cli::output::{OutputFile, OutputKind};
-use crate::cli::progress::{Progress, ProgressSink};
+use crate::cli::progress::Progress;
 use crate::cli::servers::RealServers;
 use crate::cli::terminal::width;
 use sim_analysis::report::{SVG_NODES_MAX, TimelineReport};
 use sim_analysis::trace::{ObservedTrace, RecordingOptions, ScriptLog, Timeline, Trace};
 use sim_analysis::traffic::audited_trace;
 use sim_core::{Span, Time};
-use sim_runner::{Options, Silence, Sink};
+use sim_runner::{Options, Sink};
 use sim_scenario::durations::offset;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::ServerRun;
@@ -50,21 +50,22 @@ pub(super) fn run(
         args.output.as_ref().map(|path| OutputFile::at(path, TIMELINE_FILES)).transpose()?;
 
     let options = Options { without_logs: true, ..Options::default() };
+    let progress = Progress::for_run(&plan, None);
     let trace = if let Some(real) = &real {
-        let progress = &Progress::for_run(&plan, None);
-        record_real(real, &plan, &options, &mut ProgressSink { sink: Silence, progress })?
+        record_real(real, &plan, &options, &mut progress.sink())?
     } else if args.format() == TimelineFormat::Svg {
-        with_deliveries(&plan)
+        Trace::with_deliveries(&plan, &options, &mut progress.sink())
     } else {
-        record(&plan, &options, &RecordingOptions::default())
+        audited_trace(&plan, &options, &RecordingOptions::default(), &mut progress.sink())
     };
+    let mut text = Vec::new();
+    print_timeline(args, &trace, &mut text)?;
+    drop(progress);
 
-    if let Some(output) = output {
-        let mut plain = anstream::StripStream::new(Vec::new());
-        print_timeline(args, &trace, &mut plain)?;
-        output.write(|file| file.write_all(&plain.into_inner()))?;
-    } else {
-        print_timeline(args, &trace, out)?;
+    match output {
+        Some(output) => output
+            .write(|file| file.write_all(&anstream::adapter::strip_bytes(&text).into_vec()))?,
+        None => out.write_all(&text)?,
     }
     if let Some(failure) = &trace.summary.failure {
         out.flush()?;
@@ -106,16 +107,6 @@ fn print_timeline(
     Ok(())
 }
 
-/// Runs a plan and records its events.
-pub(super) fn record<'a>(
-    plan: &'a Plan,
-    options: &Options,
-    recording: &RecordingOptions,
-) -> Trace<'a> {
-    let progress = &Progress::for_run(plan, options.until);
-    audited_trace(plan, options, recording, &mut ProgressSink { sink: Silence, progress })
-}
-
 /// Runs a plan on real servers and derives its events from the trace.
 pub(super) fn record_real<'a>(
     real: &RealServers,
@@ -133,13 +124,6 @@ pub(super) fn record_real<'a>(
     let mut story = observed.finish(real.servers().builds(plan), summary, started_at, ended);
     story.failed_steps = failed_steps;
     Ok(story)
-}
-
-/// Runs a plan and also records whether each message was delivered, which diagrams need.
-pub(super) fn with_deliveries(plan: &Plan) -> Trace<'_> {
-    let progress = &Progress::for_run(plan, None);
-    let options = Options { without_logs: true, ..Options::default() };
-    Trace::with_deliveries(plan, &options, &mut ProgressSink { sink: Silence, progress })
 }
 
 /// Parses a time option. An offset is relative to `zero`, the origin of the printed timeline.

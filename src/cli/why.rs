@@ -5,14 +5,17 @@ use std::io;
 use crate::cli::args::{WhyArgs, WhyFormat};
 use crate::cli::error::{CliError, CliResult, ExitStatus, parse_time, print_failure};
 use crate::cli::load::load_to_run;
+use crate::cli::progress::Progress;
 use crate::cli::terminal::width;
-use crate::cli::timeline::{record, timeline_time};
+use crate::cli::timeline::timeline_time;
 use sim_analysis::report::{SuggestionsReport, WhyReport, phases};
 use sim_analysis::trace::format::DisplayNames;
 use sim_analysis::trace::why::{
-    self, Answer, Question, UnanswerableQuestion, suggested_questions, time_origin,
+    self, Answer, Question, SuggestedQuestion, UnanswerableQuestion, suggested_questions,
+    time_origin,
 };
 use sim_analysis::trace::{RecordingOptions, Trace, summary};
+use sim_analysis::traffic::audited_trace;
 use sim_runner::{Ending, Options};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
@@ -86,7 +89,8 @@ fn report_failure(trace: &Trace<'_>, plan: &Plan, err: &mut dyn io::Write) -> Ex
 fn find<'p>(args: &WhyArgs, plan: &'p Plan, question: &Question) -> CliResult<WhyResult<'p>> {
     let options =
         Options { without_logs: true, judged: question.needs_checker(), ..Options::default() };
-    let trace = record(plan, &options, &question.recording_options());
+    let progress = Progress::for_run(plan, None);
+    let trace = audited_trace(plan, &options, &question.recording_options(), &mut progress.sink());
     let at = timeline_time("--at", args.at.as_ref(), &trace, time_origin(&trace))?;
     let answer = why::answer(&trace, question, at);
     Ok(WhyResult { trace, question: question.clone(), answer })
@@ -96,7 +100,7 @@ fn find<'p>(args: &WhyArgs, plan: &'p Plan, question: &Question) -> CliResult<Wh
 fn with_suggestions(mut error: Box<Rejected>, plan: &Plan) -> CliError {
     const SUGGESTIONS_MAX: usize = 8;
 
-    let prompts = suggested_questions(&record_for_suggestions(plan));
+    let (_, prompts) = find_suggestions(plan);
     if !prompts.is_empty()
         && let Some(last) = error.diagnostics.last_mut()
     {
@@ -110,10 +114,13 @@ fn with_suggestions(mut error: Box<Rejected>, plan: &Plan) -> CliError {
     CliError::InvalidScenario(error)
 }
 
-fn record_for_suggestions(plan: &Plan) -> Trace<'_> {
+fn find_suggestions(plan: &Plan) -> (Trace<'_>, Vec<SuggestedQuestion>) {
     let options = Options { without_logs: true, judged: true, ..Options::default() };
     let recording = RecordingOptions { records_rejections: true, ..RecordingOptions::default() };
-    record(plan, &options, &recording)
+    let progress = Progress::for_run(plan, None);
+    let trace = audited_trace(plan, &options, &recording, &mut progress.sink());
+    let questions = suggested_questions(&trace);
+    (trace, questions)
 }
 
 /// Prints questions that can be asked about this run.
@@ -131,9 +138,8 @@ fn suggest_questions(
         return Err(CliError::usage("`--format dot` needs a question", HINT));
     }
 
-    let trace = record_for_suggestions(plan);
+    let (trace, prompts) = find_suggestions(plan);
     let scenario = args.scenario.file.display().to_string();
-    let prompts = suggested_questions(&trace);
     let report = SuggestionsReport {
         scenario: &scenario,
         time_origin: time_origin(&trace),

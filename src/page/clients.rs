@@ -132,9 +132,19 @@ impl ClientActivity {
         let runs = self.terminals.commands.iter();
         let mut invocations: Vec<_> =
             runs.filter_map(|run| Some((run.at, requests_of(trace.plan, run)?))).collect();
+
+        // The time of the last reply to each invocation or an earlier one.
+        let mut answered_by = Vec::new();
+        for (_, commands) in &invocations {
+            let replies = commands.iter().filter_map(|command| Some(command.reply.as_ref()?.at));
+            answered_by.push(replies.chain(answered_by.last().copied()).max().unwrap_or(0));
+        }
+
         for write in data_loss::write_histories(trace) {
-            let Some((invocation, index)) = request_of(&invocations, &write) else { continue };
-            let (_, commands) = &mut invocations[invocation];
+            let first_open = answered_by.partition_point(|&at| at < write.acknowledged_at.0);
+            let open = &mut invocations[first_open..];
+            let Some((invocation, index)) = request_of(open, &write) else { continue };
+            let (_, commands) = &mut open[invocation];
 
             // A session can print its transcript long after the write, for example after WAIT.
             for command in &mut commands[..=index] {
@@ -150,7 +160,7 @@ impl ClientActivity {
 }
 
 /// Returns the indices of the invocation and the request whose reply has acknowledged a write.
-/// Each invocation comes with its start. Equal commands differ in their times.
+/// `invocations` holds the start time and the requests of each one, in that order of time.
 fn request_of(
     invocations: &[(u64, Vec<PageCommand>)],
     write: &WriteHistory,
@@ -159,7 +169,7 @@ fn request_of(
     let mut candidates = Vec::new();
     for (invocation, (started_at, commands)) in invocations.iter().enumerate() {
         if *started_at > acknowledged_at {
-            continue;
+            break;
         }
         for (index, command) in commands.iter().enumerate() {
             if let Some(reply) = &command.reply

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use crate::page::clients::ClientActivity;
 use crate::page::{CliRun, PageData, PageLogEntry, PageRun, ScriptRow};
-use sim_analysis::trace::{Timeline, Trace};
+use sim_analysis::trace::{RecordingOptions, Timeline, Trace};
 use sim_core::Time;
 use sim_engine::NodeNo;
 use sim_runner::{CliStart, LiveLogs, Options, Record, RecordEvent, Sink, SinkHooks, StepProgress};
@@ -61,8 +61,13 @@ impl SinkHooks for LogCollector<'_> {
 impl<'a> RecordedRun<'a> {
     /// Runs a plan. `sink` receives every record except log lines.
     pub(crate) fn of(plan: &'a Plan, sink: &mut dyn Sink) -> RecordedRun<'a> {
+        let recording = RecordingOptions {
+            records_deliveries: true,
+            samples_keys: true,
+            ..RecordingOptions::default()
+        };
         let model = |options: &Options, sink: &mut dyn Sink| {
-            Ok::<_, Infallible>(Trace::with_deliveries(plan, options, sink))
+            Ok::<_, Infallible>(Trace::with_options(plan, options, &recording, sink))
         };
         let Ok(run) = RecordedRun::record(sink, model);
         run

@@ -22,7 +22,7 @@ export interface Host {
   chosen(name: string): boolean;
   /** Returns the bus messages around a time. If they are not known yet, the host calls `redraw` once they are. */
   messages(at: number, chosen: number | null): MessageWindow | null;
-  /** Returns the causes of a step's `effect`, which happens by `at`. The reply to a failed request has no links. */
+  /** Returns the causes of the `effect` of a step that ends at `at`. The reply to a failed request has no links. */
   causes(effect: number, at: number): Promise<{ links?: CauseLink[] }>;
   actions(node: { name: string; up: boolean; how: string; others: string[] }): Action[];
   /** Called after a drag between two nodes. */

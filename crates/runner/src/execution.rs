@@ -19,13 +19,6 @@ pub fn run(plan: &Plan, options: &Options, sink: &mut dyn Sink) -> Finished {
     run_watched(plan, options, sink, None)
 }
 
-/// Runs a plan like [`run`]. The final world also has the [lost keys](World::key_losses).
-pub fn run_with_data_record(plan: &Plan, options: &Options, sink: &mut dyn Sink) -> Finished {
-    let mut runner = Runner::new(plan, options, sink);
-    runner.simulation.world.keep_data_record();
-    runner.run()
-}
-
 /// Runs a plan with an observer attached to the simulation.
 pub fn run_watched(
     plan: &Plan,

@@ -32,7 +32,6 @@ pub mod warnings;
 
 pub use crate::execution::{
     condition_holds, run, run_paced, run_sampled, run_until_violation, run_watched,
-    run_with_data_record,
 };
 pub use crate::failed_step::{FailedStep, FailedStepStats, StepFailureCause};
 pub use crate::finished::Finished;
@@ -49,7 +48,7 @@ pub use crate::session::{
     StepErrorKind, StepResult, WaitProgress,
 };
 pub use crate::simulator::changes::ChangeDetector;
-pub use crate::simulator::failure::{FailedAssertion, LateResult};
+pub use crate::simulator::failure::{EndedRun, FailedAssertion, LateResult};
 pub use crate::simulator::invariants::{describe_violation, invariant_failure};
 pub use crate::simulator::paused::{PausedRun, ResumedRunResult};
 pub use crate::simulator::query::query_would_pass;

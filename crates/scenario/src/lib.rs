@@ -80,6 +80,9 @@ use crate::plan::Plan;
 use crate::tree::TreeTable;
 use sim_core::SharedSort;
 
+const NO_FILES: Files<'static> =
+    &|_| Err("external files are not available in this context".to_owned());
+
 /// Parses and validates a scenario.
 ///
 /// `name` is the file name shown in diagnostics. `overrides` are `key=value` pairs that take
@@ -89,9 +92,7 @@ use sim_core::SharedSort;
 /// Returns all errors in the scenario, except those hidden by an earlier error.
 #[warn(missing_docs)]
 pub fn load(name: &str, bytes: &[u8], overrides: &[String]) -> Result<Plan, Box<Rejected>> {
-    load_with(name, bytes, overrides, &|_| {
-        Err("external files are not available in this context".to_owned())
-    })
+    load_with(name, bytes, overrides, NO_FILES)
 }
 
 /// Like [`load`], but uses `files` to read the files that the scenario refers to, such as a
@@ -146,14 +147,12 @@ pub fn load_without_credentials(
 /// # Errors
 /// Fails if the settings are invalid. The errors have no location, because there is no source text.
 pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
-    let no_files: Files<'_> =
-        &|_| Err("external files are not available in this context".to_owned());
     file.script = Located::new(ScriptTable { steps: Vec::new(), ..file.script.value });
     finish(
         file,
         Source::new("", String::new()),
         Vec::new(),
-        Imports::new(&no_files, CredentialUse::Apply),
+        Imports::new(&NO_FILES, CredentialUse::Apply),
     )
 }
 

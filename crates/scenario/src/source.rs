@@ -85,6 +85,14 @@ impl Source {
         start
     }
 
+    /// Appends a script line, so that diagnostics can point into it. The line is quoted, because the
+    /// spans of words are computed from TOML strings.
+    pub(crate) fn add_line(&mut self, name: &str, line: &str) -> ByteSpan {
+        let quoted = toml::Value::String(line.to_owned()).to_string();
+        let start = self.add(name, quoted.as_str());
+        start..start + quoted.len()
+    }
+
     /// Overwrites the part that contains `offset` with spaces. Offsets and line numbers stay valid.
     pub(super) fn blank(&mut self, offset: usize) {
         let Some(piece) = self.pieces.iter_mut().rfind(|piece| piece.start <= offset) else {

@@ -26,7 +26,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::jobs;
 use crate::cli::load::reject_ignored_override;
 use crate::cli::output::OutputFile;
-use crate::cli::progress::note_slow_build_for;
+use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::test::case::{ScenarioTest, TestMode};
 use crate::cli::test::outcome::{TestCaseResult, are_all_ignored};
 use crate::cli::test::print::TestPrinter;
@@ -35,6 +35,7 @@ use crate::cli::versions;
 use crate::cli::warnings::print_run_notes;
 use sim_analysis::sweep::Seeds;
 use sim_runner::Stopwatch;
+use sim_scenario::units::plural;
 
 pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let stopwatch = Stopwatch::start();
@@ -60,9 +61,16 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write, err: &mut dyn io::Wr
     let pool = jobs::pool(&args.jobs)?;
     note_slow_build_for(tests.len() * args.seeds.map_or(1, Seeds::count));
 
-    let mut printer = TestPrinter::new(out, mode);
+    let total = plural(tests.len(), "scenario");
+    let progress = Progress::start(move |done| format!("{done} of {total}"));
+    let mut out = progress.writer(out);
+    let mut printer = TestPrinter::new(&mut out, mode);
     printer.start(tests.len());
     let results = run_in_order(&tests, &pool, |result| {
+        progress.increment();
+        if !result.notes.is_empty() || !result.warnings.is_empty() {
+            progress.hide();
+        }
         print_run_notes(&result.notes);
         for warning in &result.warnings {
             // If stderr is closed, the summary still counts the warning.

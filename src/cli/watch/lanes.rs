@@ -30,11 +30,7 @@ impl LaneState {
         if playback.election_progress(node).is_some() {
             return LaneState::Candidate;
         }
-        playback
-            .unhealthy_peers(node)
-            .into_values()
-            .max()
-            .map_or(LaneState::Healthy, LaneState::SuspectsPeer)
+        playback.worst_peer_health(node).map_or(LaneState::Healthy, LaneState::SuspectsPeer)
     }
 
     fn symbol(self) -> (char, Style) {

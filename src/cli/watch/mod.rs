@@ -29,17 +29,18 @@ pub(super) use crate::cli::watch::timing::visible_moments;
 use crate::cli::args::{Color, WatchArgs};
 use crate::cli::error::{CliError, CliResult, parse_time, print_failure};
 use crate::cli::load::load_to_run;
+use crate::cli::progress::Progress;
 use crate::cli::signal::Signals;
-use crate::cli::timeline::{timeline_time, with_deliveries};
+use crate::cli::timeline::timeline_time;
 use crate::cli::watch::frame::{COLUMNS_MIN, FrameSize, LINES_MIN};
 use crate::cli::watch::lanes::Lanes;
 use crate::cli::watch::line::{StyledLine, truncate};
 use crate::cli::watch::player::Player;
 use crate::cli::watch::screen::Screen;
-use sim_analysis::trace::Playback;
+use sim_analysis::trace::{Playback, Trace};
 use sim_core::Time;
-use sim_runner::Stopwatch;
 use sim_runner::report::shell;
+use sim_runner::{Options, Stopwatch};
 use sim_scenario::units;
 
 /// The frame interval during playback.
@@ -73,12 +74,16 @@ pub(super) fn run(
         parse_time("--at", Some(at), &plan)?;
     }
 
-    let trace = with_deliveries(&plan);
+    let progress = Progress::for_run(&plan, None);
+    let options = Options { without_logs: true, ..Options::default() };
+    let trace = Trace::with_deliveries(&plan, &options, &mut progress.sink());
     let run = WatchedRun::of(&trace);
     if times.is_empty() {
+        drop(progress);
         play(&run, Player::new(), color)?;
     } else {
-        print(&run, &times, out)?;
+        print(&run, &times, &mut progress.writer(out))?;
+        drop(progress);
     }
 
     if let Some(failure) = &trace.summary.failure {

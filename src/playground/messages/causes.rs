@@ -43,7 +43,7 @@ enum LinkContent {
     Text(String),
 }
 
-/// Runs the scenario and returns the causes of an event of its trace, which happens by `at`.
+/// Runs the scenario until `at`, and returns the causes of the event with this index.
 pub(in crate::playground) fn chain(
     text: &str,
     at: Time,

@@ -7,6 +7,7 @@ mod causes;
 mod claims;
 mod cuts;
 mod defects;
+mod equivalent_nodes;
 mod exhaustive;
 mod explanations;
 pub mod exposure;

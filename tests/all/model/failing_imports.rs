@@ -78,7 +78,7 @@ fn restricted_imports() -> Vec<Case> {
     const HANDSHAKE: &str = "NOPERM User repl has no permissions to run the";
     const COMMAND: &str = "Failed to process command";
 
-    // The permissions, a write before the migration, a write during it, and the error.
+    // Each row has the permissions, a command before the migration, one during it, and the error.
     let rows = [
         ("+psync +replconf +ping", "set b v", "ping", Some(HANDSHAKE)),
         ("+cluster|syncslots", "ping", "ping", None),

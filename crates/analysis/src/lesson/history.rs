@@ -22,7 +22,7 @@ struct ProcessChange {
     event: usize,
     node: NodeNo,
     kind: GoalIncident,
-    /// The complement of "NODE", such as "was paused".
+    /// The words that follow the name of the node, such as "was paused".
     phrase: &'static str,
 }
 

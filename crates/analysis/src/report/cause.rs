@@ -14,7 +14,8 @@ use sim_core::{Seed, Span, Time};
 use sim_engine::{Counter, NodeNo};
 use sim_runner::report::Width;
 use sim_runner::{
-    EarlyStep, Ending, FailedAssertion, LateResult, Options, Silence, TransientFailure,
+    EarlyStep, EndedRun, Ending, FailedAssertion, LateResult, Options, Silence, Sink,
+    TransientFailure,
 };
 use sim_scenario::condition::{Comparison, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
@@ -34,11 +35,17 @@ const TASKS_MAX: usize = 3;
 /// not that of an assertion, or if nothing more is known.
 #[must_use]
 pub fn describe(plan: &Plan, seed: Seed, failure: &Diagnostic, width: Width) -> String {
-    let mut failed_steps = plan.steps.iter().filter(|planned| planned.span == failure.span);
-    if !failed_steps.any(|planned| is_explainable(&planned.step)) {
+    if is_explainable(plan, failure) { describe_run(plan, seed, width) } else { String::new() }
+}
+
+/// Like [`describe`], but needs one replay less. `sink` follows the progress of the others.
+#[must_use]
+pub fn describe_ended_run(plan: &Plan, run: EndedRun, width: Width, sink: &mut dyn Sink) -> String {
+    if !run.summary.failure.as_ref().is_some_and(|failure| is_explainable(plan, failure)) {
         return String::new();
     }
-    describe_run(plan, seed, width)
+    let Some(assertion) = run.into_failed_assertion(plan, sink) else { return String::new() };
+    describe_assertion(plan, plan.header.seed, &assertion, width, sink)
 }
 
 /// Replays a failed run, and returns the `cause:`, `note:` and `hint:` lines that explain its failed
@@ -46,7 +53,16 @@ pub fn describe(plan: &Plan, seed: Seed, failure: &Diagnostic, width: Width) -> 
 #[must_use]
 pub fn describe_run(plan: &Plan, seed: Seed, width: Width) -> String {
     let Some(assertion) = FailedAssertion::find(plan, seed) else { return String::new() };
+    describe_assertion(plan, seed, &assertion, width, &mut Silence)
+}
 
+fn describe_assertion(
+    plan: &Plan,
+    seed: Seed,
+    assertion: &FailedAssertion,
+    width: Width,
+    sink: &mut dyn Sink,
+) -> String {
     // The replay of a session goes on after a timeout, but the later steps did not cause it.
     let until_timeout = Interruption::of_step(plan, assertion.index).map(|_| {
         let mut plan = plan.clone();
@@ -57,8 +73,8 @@ pub fn describe_run(plan: &Plan, seed: Seed, width: Width) -> String {
 
     let options = Options { seed: Some(seed), ..Options::default() };
     let answer = match &assertion.blocking_condition {
-        Some(obstacle) => explain_obstacle(plan, &options, &assertion, obstacle),
-        None => explain_loss(plan, &options, &assertion),
+        Some(obstacle) => explain_obstacle(plan, &options, assertion, obstacle, sink),
+        None => explain_loss(plan, &options, assertion, sink),
     };
 
     let mut text = String::new();
@@ -67,18 +83,18 @@ pub fn describe_run(plan: &Plan, seed: Seed, width: Width) -> String {
     {
         text += &WhyReport { question: "", answer: &answer }.summary("cause: ", width);
     } else {
-        text += &describe_failed_syncs(plan, &assertion, width);
-        text += &describe_unfinished_tasks(plan, &options, &assertion, width);
+        text += &describe_failed_syncs(plan, assertion, width);
+        text += &describe_unfinished_tasks(plan, &options, assertion, width, sink);
     }
-    if may_be_redirected_to_dead_node(&assertion) {
+    if may_be_redirected_to_dead_node(assertion) {
         let retries = "if a redirection leads to a dead node, the step retries for about 5s and \
                        shows the last reply";
         text += &width.wrap_hanging("note: ", retries);
     }
-    if let Some(early) = find_early_step(plan, seed, &assertion) {
-        text += &width.wrap_hanging("hint: ", &describe_missing_wait(plan, &assertion, early));
+    if let Some(early) = find_early_step(plan, seed, assertion) {
+        text += &width.wrap_hanging("hint: ", &describe_missing_wait(plan, assertion, early));
     } else if let Some(late_result) = assertion.late_result {
-        text += &width.wrap_hanging("note: ", &advice(&assertion, late_result));
+        text += &width.wrap_hanging("note: ", &advice(assertion, late_result));
     }
     text
 }
@@ -108,6 +124,7 @@ fn describe_unfinished_tasks(
     options: &Options,
     assertion: &FailedAssertion,
     width: Width,
+    sink: &mut dyn Sink,
 ) -> String {
     let has_writes = plan.nodes.iter().any(|node| node.data.writes.is_some());
     if plan.restart_time() == Span::ZERO && !has_writes {
@@ -115,7 +132,7 @@ fn describe_unfinished_tasks(
     }
 
     let awaited = awaited_replicas(&assertion.step.step);
-    let trace = Trace::of(plan, options, &mut Silence);
+    let trace = Trace::of(plan, options, sink);
     let mut tasks = trace.unfinished_tasks(&DisplayNames::with_prefix(&plan.roster));
     tasks.sort_unstable_by_key(|(node, _)| (!awaited.contains(node), *node));
 
@@ -196,9 +213,12 @@ fn may_be_redirected_to_dead_node(assertion: &FailedAssertion) -> bool {
     retries && matches!(assertion.blocking_condition, Some(Condition::Running(..)))
 }
 
-/// Returns false for steps whose error already states all that a replay could find.
-fn is_explainable(step: &Step) -> bool {
-    step.is_assertion() && !matches!(step, Step::ExpectInvariants(_) | Step::ExpectAlways(_))
+/// Returns false for an error that already states all that a replay could find.
+fn is_explainable(plan: &Plan, failure: &Diagnostic) -> bool {
+    let mut failed_steps = plan.steps.iter().filter(|planned| planned.span == failure.span);
+    failed_steps.any(|PlannedStep { step, .. }| {
+        step.is_assertion() && !matches!(step, Step::ExpectInvariants(_) | Step::ExpectAlways(_))
+    })
 }
 
 fn advice(assertion: &FailedAssertion, late_result: LateResult) -> String {
@@ -223,6 +243,7 @@ fn explain_obstacle(
     options: &Options,
     assertion: &FailedAssertion,
     obstacle: &Condition,
+    sink: &mut dyn Sink,
 ) -> Option<Answer> {
     if obstacle.contains(&is_untraceable) {
         return None;
@@ -238,7 +259,7 @@ fn explain_obstacle(
         other => Question::WhyNot(Subject::Condition(other.clone())),
     };
     let recording = question.recording_options();
-    let trace = Trace::with_options(plan, options, &recording, &mut Silence);
+    let trace = Trace::with_options(plan, options, &recording, sink);
     // The error already says that the owner of the slots does not run.
     let is_about_service =
         |part: &Condition| matches!(part, Condition::Served | Condition::Healthy);
@@ -260,7 +281,7 @@ fn explain_obstacle(
     // The run may have ended before the node reported the change, so replay it with a wait in
     // place of the assertion.
     let extended_plan = plan_with_wait_instead(plan, assertion, assertion.failed_at + NOTICE_DELAY);
-    let trace = Trace::with_options(&extended_plan, options, &recording, &mut Silence);
+    let trace = Trace::with_options(&extended_plan, options, &recording, sink);
     let answer = answer(&trace, &question, Some(assertion.failed_at)).ok()?;
     // Notes describe the end of the run, which is now later than the failure.
     Some(Answer { notes: Vec::new(), ..answer })
@@ -308,7 +329,12 @@ fn plan_with_wait_instead(plan: &Plan, assertion: &FailedAssertion, end: Time) -
 }
 
 /// Explains a lost write, if the step reads its key or limits the number of losses.
-fn explain_loss(plan: &Plan, options: &Options, assertion: &FailedAssertion) -> Option<Answer> {
+fn explain_loss(
+    plan: &Plan,
+    options: &Options,
+    assertion: &FailedAssertion,
+    sink: &mut dyn Sink,
+) -> Option<Answer> {
     // The step concerns either a single key or a whole workload.
     let mut key = None;
     let mut workload = None;
@@ -333,7 +359,7 @@ fn explain_loss(plan: &Plan, options: &Options, assertion: &FailedAssertion) -> 
     // A single key may have been written by the script instead of a workload.
     let question = Question::LostWrite(key);
     let recording = question.recording_options();
-    let mut trace = audited_trace(plan, options, &recording, &mut Silence);
+    let mut trace = audited_trace(plan, options, &recording, sink);
     if let Some(name) = workload {
         trace.workloads.retain(|summary| summary.name == *name);
     }

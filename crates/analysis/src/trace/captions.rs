@@ -45,22 +45,13 @@ impl PlaybackCaption {
     }
 }
 
-/// A `PlaybackCaption` to which more events may still be added.
-struct OpenCaption {
+/// A caption with the events that it describes.
+struct EventGroup {
     caption: PlaybackCaption,
-    /// The index of the timeline row that contains this `PlaybackCaption`.
-    line: usize,
-    /// The indices of the events in this `PlaybackCaption`.
+    /// The index of the timeline row that contains the caption.
+    row: usize,
+    /// The indices of the events.
     described_events: Vec<usize>,
-}
-
-impl OpenCaption {
-    fn add_event(&mut self, index: usize, at: Time, text: String) {
-        let previous_text = std::mem::replace(&mut self.caption.text, text);
-        self.caption.earlier_texts.push((self.caption.at, previous_text));
-        self.caption.at = at;
-        self.described_events.push(index);
-    }
 }
 
 /// Splits a run into `PlaybackCaption`s, starting at the first fault or command.
@@ -69,9 +60,11 @@ pub fn captions(trace: &Trace<'_>) -> Vec<PlaybackCaption> {
     let annotations = TimelineAnnotations::of(trace);
     let names = DisplayNames::of(&trace.plan.roster);
 
-    let mut groups = group_events(trace, &annotations, &names);
+    let mut groups = group_events(trace, &annotations);
+    add_texts(trace, &annotations, &names, &mut groups);
     link_causes(trace, &mut groups);
-    let mut captions: Vec<PlaybackCaption> = groups.into_iter().map(|open| open.caption).collect();
+    let mut captions: Vec<PlaybackCaption> =
+        groups.into_iter().map(|group| group.caption).collect();
     remove_repeated_labels(&mut captions);
 
     captions.extend(loss_captions(trace, &names, annotations.time_origin(trace)));
@@ -87,39 +80,66 @@ pub fn captions(trace: &Trace<'_>) -> Vec<PlaybackCaption> {
     captions
 }
 
-/// Builds the timeline event by event, and captures the wording of each row as it grows.
-fn group_events(
-    trace: &Trace<'_>,
-    annotations: &TimelineAnnotations,
-    names: &DisplayNames,
-) -> Vec<OpenCaption> {
+/// Builds the timeline event by event, and groups the events of a row that are close in time. The
+/// captions have no text yet.
+fn group_events(trace: &Trace<'_>, annotations: &TimelineAnnotations) -> Vec<EventGroup> {
     let is_large = trace.plan.roster.members().count() > SMALL_CLUSTER_MAX;
     let merge_window = if is_large { LARGE_CLUSTER_MERGE_WINDOW } else { MERGE_WINDOW };
 
     let mut builder = TimelineBuilder::new(trace, annotations, None);
-    let mut groups: Vec<OpenCaption> = Vec::new();
+    let mut groups: Vec<EventGroup> = Vec::new();
     for (index, event) in trace.events.iter().enumerate() {
         builder.push(index, event);
-        let Some(line) = row_describing(&builder.drafts, index) else { continue };
-        let row = &builder.drafts[line];
-        let text = row.text(trace, names);
+        let Some(row) = row_describing(&builder.drafts, index) else { continue };
 
-        // Events of the same row that are close in time form one moment.
         if let Some(last_group) = groups.last_mut()
-            && last_group.line == line
+            && last_group.row == row
             && event.at.since(last_group.caption.at) <= merge_window
         {
-            last_group.add_event(index, event.at, text);
+            last_group.caption.at = event.at;
+            last_group.described_events.push(index);
             continue;
         }
 
-        let starts_row = row.described_events.len() == 1;
-        let name = if starts_row { milestones::label(&row.content) } else { None };
-        let caption =
-            PlaybackCaption { at: event.at, text, cause: None, name, earlier_texts: Vec::new() };
-        groups.push(OpenCaption { caption, line, described_events: vec![index] });
+        let draft = &builder.drafts[row];
+        let starts_row = draft.described_events.len() == 1;
+        let caption = PlaybackCaption {
+            at: event.at,
+            text: String::new(),
+            cause: None,
+            name: if starts_row { milestones::label(&draft.content) } else { None },
+            earlier_texts: Vec::new(),
+        };
+        groups.push(EventGroup { caption, row, described_events: vec![index] });
     }
     groups
+}
+
+/// Builds the timeline again, and captures the wording of each row as it grows. A row can have
+/// thousands of events, so only the last wording at each time is formatted.
+fn add_texts(
+    trace: &Trace<'_>,
+    annotations: &TimelineAnnotations,
+    names: &DisplayNames,
+    groups: &mut [EventGroup],
+) {
+    let mut builder = TimelineBuilder::new(trace, annotations, None);
+    let mut pushed = 0;
+    for EventGroup { caption, row, described_events } in groups {
+        let is_simultaneous =
+            |&one: &usize, &other: &usize| trace.events[one].at == trace.events[other].at;
+        for events in described_events.chunk_by(is_simultaneous) {
+            let last = events[events.len() - 1];
+            for index in pushed..=last {
+                builder.push(index, &trace.events[index]);
+            }
+            pushed = last + 1;
+            caption
+                .earlier_texts
+                .push((trace.events[last].at, builder.drafts[*row].text(trace, names)));
+        }
+        (_, caption.text) = caption.earlier_texts.pop().expect("a group has an event");
+    }
 }
 
 /// Returns the index of the row that describes the latest event.
@@ -133,15 +153,15 @@ fn row_describing(rows: &[DraftRow], event: usize) -> Option<usize> {
 }
 
 /// Fills in the direct cause of each `PlaybackCaption`.
-fn link_causes(trace: &Trace<'_>, groups: &mut [OpenCaption]) {
+fn link_causes(trace: &Trace<'_>, groups: &mut [EventGroup]) {
     let described: Vec<&[usize]> =
-        groups.iter().map(|open| open.described_events.as_slice()).collect();
+        groups.iter().map(|group| group.described_events.as_slice()).collect();
     let links = CausalGraph::of(trace).row_causes(&described);
 
     for (index, causes) in links.iter().enumerate() {
         // Use the last cause from a different row.
-        let line = groups[index].line;
-        let cause = causes.iter().map(|&cause| &groups[cause]).rfind(|cause| cause.line != line);
+        let row = groups[index].row;
+        let cause = causes.iter().map(|&cause| &groups[cause]).rfind(|cause| cause.row != row);
         groups[index].caption.cause =
             cause.map(|cause| (cause.caption.at, cause.caption.text.clone()));
     }

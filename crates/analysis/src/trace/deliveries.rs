@@ -213,7 +213,7 @@ impl Deliveries {
     }
 
     /// Finishes recording at the end of the run. Overdue messages are counted as lost.
-    pub(super) fn end(&mut self, now: Time) {
+    pub(super) fn finish(mut self, now: Time) -> Deliveries {
         self.ended_at = now;
 
         for message in std::mem::take(&mut self.in_flight).into_values() {
@@ -227,6 +227,7 @@ impl Deliveries {
         for pair in waiting {
             self.record_pong(pair, None, now);
         }
+        self
     }
 }
 

@@ -1,19 +1,19 @@
 //! Tracks the value that each node has for every key used in the script's commands.
 //!
-//! These values are only shown on the HTML page, so they are recorded only when message deliveries
-//! are.
+//! These values are only shown on the HTML page. A sample reads the keys that have changed since the
+//! last one, so its cost does not grow with the number of keys.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use sim_core::{Span, Time};
-use sim_engine::{NodeNo, World};
+use sim_engine::{NodeNo, RecordPayload, World};
+use sim_node::Node;
 use sim_store::keys::Value;
 
 /// The interval between samples.
 const PERIOD: Span = Span::millis(20);
-/// The number of keys that one interval pays for. More keys are sampled less often while no dataset
-/// shows a sign of change, so that the cost does not grow with both the keys and the run's length.
-const KEYS_PER_PERIOD: usize = 32;
 /// The maximum cluster size for key tracking. The HTML page has no room for more nodes.
-pub(super) const NODES_MAX: usize = 20;
+const NODES_MAX: usize = 20;
 /// Longer values are truncated to this many characters.
 const LENGTH_MAX: usize = 24;
 
@@ -32,52 +32,92 @@ pub struct KeySample {
 struct PossibleKey {
     text: String,
     values: Vec<Option<String>>,
-    /// True once any node has had a key with this name.
-    is_key: bool,
-    /// True if the most recent command has this argument.
-    is_current: bool,
 }
 
-/// Values that nearly every change of a node's dataset affects.
-#[derive(Debug, PartialEq, Eq)]
-struct DatasetFingerprint {
+/// The keys of one node that the next sample has to read.
+#[derive(Debug, Clone, Default)]
+struct PendingReads {
+    /// The numbers of the candidates.
+    changed: BTreeSet<usize>,
+    is_replaced: bool,
+    /// The state at the last sample.
+    load: Option<LoadState>,
+}
+
+/// Values that change when a node loads a file, for which it reports no keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct LoadState {
     pid: Option<u32>,
-    keys: usize,
-    offset: u64,
+    loaded_keys: Option<usize>,
 }
 
 /// Samples the values of candidate keys.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct KeySampler {
-    candidates: Vec<PossibleKey>,
+    /// The candidates by number, which is the order in which they were added.
+    candidates: BTreeMap<usize, PossibleKey>,
+    numbers: BTreeMap<Vec<u8>, usize>,
+    next_number: usize,
+    /// The candidates that no node has had as a key, each with the last command that named it.
+    unconfirmed: BTreeMap<usize, usize>,
+    command_count: usize,
+    nodes: Vec<PendingReads>,
     last_sample: Option<Time>,
-    /// The state of each node at the last scan of all keys. A new command clears it.
-    fingerprints: Vec<Option<DatasetFingerprint>>,
-    periods_since_scan: usize,
     pub(super) samples: Vec<KeySample>,
 }
 
 impl KeySampler {
+    /// Returns `None` for a cluster that is too large to be sampled.
+    pub(super) fn new(node_count: usize) -> Option<KeySampler> {
+        (node_count <= NODES_MAX).then(|| KeySampler {
+            candidates: BTreeMap::new(),
+            numbers: BTreeMap::new(),
+            next_number: 0,
+            unconfirmed: BTreeMap::new(),
+            command_count: 0,
+            nodes: vec![PendingReads::default(); node_count],
+            last_sample: None,
+            samples: Vec::new(),
+        })
+    }
+
     /// Adds the words of a command as candidate keys. Earlier candidates get one more sample, since
     /// their command may have run after the last one.
     pub(super) fn watch(&mut self, command: &str) {
-        self.fingerprints.clear();
-        for word in &mut self.candidates {
-            word.is_current = false;
-        }
-
+        self.command_count += 1;
         let words = command.split_whitespace().map(|word| word.trim_matches(['"', '\'', ';']));
         for text in words.filter(|word| !word.is_empty() && !word.starts_with('-')) {
-            if let Some(word) = self.candidates.iter_mut().find(|word| word.text == text) {
-                word.is_current = true;
-            } else {
-                self.candidates.push(PossibleKey {
-                    text: text.to_owned(),
-                    values: Vec::new(),
-                    is_key: false,
-                    is_current: true,
-                });
+            match self.numbers.get(text.as_bytes()) {
+                Some(&number) => {
+                    self.unconfirmed.entry(number).and_modify(|last| *last = self.command_count);
+                }
+                None => self.add_candidate(text),
             }
+        }
+    }
+
+    fn add_candidate(&mut self, text: &str) {
+        let number = self.next_number;
+        self.next_number += 1;
+
+        let values = vec![None; self.nodes.len()];
+        self.candidates.insert(number, PossibleKey { text: text.to_owned(), values });
+        self.numbers.insert(text.as_bytes().to_vec(), number);
+        self.unconfirmed.insert(number, self.command_count);
+        for pending in &mut self.nodes {
+            pending.changed.insert(number);
+        }
+    }
+
+    pub(super) fn record(&mut self, payload: &RecordPayload<'_>) {
+        match *payload {
+            RecordPayload::KeyChanged { node, key: Some(key) } => {
+                self.nodes[node.index()].changed.extend(self.numbers.get(key));
+            }
+            RecordPayload::KeyChanged { node, key: None } | RecordPayload::Started { node, .. } => {
+                self.nodes[node.index()].is_replaced = true;
+            }
+            _ => {}
         }
     }
 
@@ -85,67 +125,71 @@ impl KeySampler {
         !self.candidates.is_empty()
     }
 
-    /// Records the changed values of the watched words, which are command arguments that may name
-    /// keys. A node that is down keeps its last values. Large clusters are not sampled.
+    /// Records the changed values of the candidates. A node that is down keeps its last values.
     pub(super) fn sample(&mut self, world: &World) {
         let now = world.now();
-        if world.node_count() > NODES_MAX {
-            self.candidates.clear();
-            return;
-        }
         if self.last_sample.is_some_and(|sampled_at| now < sampled_at + PERIOD) {
             return;
         }
         self.last_sample = Some(now);
 
-        let fingerprint = Vec::from_iter((0..world.node_count() as u32).map(NodeNo).map(|node| {
-            let server = world.node(node)?;
-            let offset = server.replication.history.offset;
-            Some(DatasetFingerprint { pid: world.pid(node), keys: server.keys.len(), offset })
-        }));
-        self.periods_since_scan += 1;
-        if fingerprint == self.fingerprints
-            && self.periods_since_scan < self.candidates.len() / KEYS_PER_PERIOD
-        {
-            return;
-        }
-        self.fingerprints = fingerprint;
-        self.periods_since_scan = 0;
-
-        for node in (0..world.node_count() as u32).map(NodeNo) {
+        for node in (0..self.nodes.len() as u32).map(NodeNo) {
+            let pending = std::mem::take(&mut self.nodes[node.index()]);
             let Some(server) = world.node(node) else { continue };
-            for word in &mut self.candidates {
-                word.values.resize(world.node_count(), None);
-                let value = server.keys.get(word.text.as_bytes()).map(|entry| &entry.value);
-                let last_value = &mut word.values[node.index()];
-                if is_same(value, last_value.as_deref()) {
-                    continue;
-                }
-                *last_value = value.map(text);
-                word.is_key = true;
-                self.samples.push(KeySample {
-                    at: now,
-                    node,
-                    key: word.text.clone(),
-                    value: last_value.clone(),
-                });
+            let is_loading = server.is_loading() || !server.dataset_state().is_serving;
+            let loaded_keys = is_loading.then(|| server.keys.len());
+            let load = Some(LoadState { pid: world.pid(node), loaded_keys });
+            self.nodes[node.index()].load = load;
+
+            let mut numbers = pending.changed;
+            if pending.is_replaced || pending.load != load {
+                numbers.extend(self.candidates.keys());
+            }
+            for number in numbers {
+                self.read(number, now, node, server);
+            }
+            if cfg!(debug_assertions) {
+                self.audit(node, server);
             }
         }
+        self.drop_other_words();
+    }
 
-        // Drop the arguments of earlier commands that never named a key.
-        self.candidates.retain(|word| word.is_key || word.is_current);
+    fn read(&mut self, number: usize, at: Time, node: NodeNo, server: &Node) {
+        let Some(PossibleKey { text: key, values }) = self.candidates.get_mut(&number) else {
+            return;
+        };
+        let value = value_of(server, key);
+        if value != values[node.index()] {
+            values[node.index()].clone_from(&value);
+            self.unconfirmed.remove(&number);
+            self.samples.push(KeySample { at, node, key: key.clone(), value });
+        }
+    }
+
+    /// Drops the arguments of earlier commands that have never named a key.
+    fn drop_other_words(&mut self) {
+        self.unconfirmed.retain(|number, &mut last_command| {
+            let is_current = last_command == self.command_count;
+            if !is_current && let Some(word) = self.candidates.remove(number) {
+                self.numbers.remove(word.text.as_bytes());
+            }
+            is_current
+        });
+    }
+
+    /// Asserts that none of the first candidates has changed without a report.
+    fn audit(&self, node: NodeNo, server: &Node) {
+        const AUDITED_KEYS: usize = 16;
+
+        for PossibleKey { text, values } in self.candidates.values().take(AUDITED_KEYS) {
+            assert_eq!(value_of(server, text), values[node.index()], "unreported change of {text}");
+        }
     }
 }
 
-/// Returns true if a value is unchanged since the last sample. The common case avoids an
-/// allocation, since this runs very often.
-fn is_same(value: Option<&Value>, last: Option<&str>) -> bool {
-    match (value, last) {
-        (None, None) => true,
-        (Some(Value::String(bytes)), Some(last)) if bytes == last.as_bytes() => true,
-        (Some(value), Some(last)) => text(value) == last,
-        _ => false,
-    }
+fn value_of(server: &Node, key: &str) -> Option<String> {
+    server.keys.get(key.as_bytes()).map(|entry| text(&entry.value))
 }
 
 /// Formats a value as its truncated string, or as its type name if it is not a string.

@@ -26,6 +26,7 @@ mod key_samples;
 mod observation;
 mod observed;
 mod operations;
+mod pending_pings;
 pub(crate) mod phases;
 pub(crate) mod playback;
 pub(crate) mod quorum;
@@ -126,8 +127,8 @@ pub struct Trace<'a> {
     pub violations: Vec<Violation>,
     /// The delivery status of each message, if deliveries were recorded.
     pub deliveries: Deliveries,
-    /// Sampled values of the keys used in the script's commands. Empty unless deliveries were
-    /// recorded.
+    /// Sampled values of the keys used in the script's commands. Empty unless they were
+    /// [requested](RecordingOptions::samples_keys).
     pub key_samples: Vec<KeySample>,
     /// The keys that were lost or stranded.
     pub data: DataRecord,
@@ -165,6 +166,10 @@ pub struct RecordingOptions {
     pub query: Option<ClientQuery>,
     /// Whether to record rejected commands.
     pub records_rejections: bool,
+    /// Whether to record the delivery of each bus message.
+    pub records_deliveries: bool,
+    /// Whether to sample the keys that the script's commands name, and the copies of its writes.
+    pub samples_keys: bool,
 }
 
 /// A change in the truth value of the watched condition.
@@ -211,7 +216,7 @@ impl<'a> Trace<'a> {
         recording: &RecordingOptions,
         sink: &mut dyn Sink,
     ) -> Trace<'a> {
-        Trace::record(plan, options, recording, None, None, sink).0
+        Trace::record(plan, options, recording, None, sink).0
     }
 
     /// Like [`Trace::with_options`], but also attaches `observer`, and returns the final state.
@@ -222,31 +227,29 @@ impl<'a> Trace<'a> {
         observer: Box<dyn Observer>,
         sink: &mut dyn Sink,
     ) -> (Trace<'a>, World) {
-        Trace::record(plan, options, recording, None, Some(observer), sink)
+        Trace::record(plan, options, recording, Some(observer), sink)
     }
 
     /// Like [`Trace::of`], but also records message deliveries.
     pub fn with_deliveries(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Trace<'a> {
-        let deliveries = Rc::new(RefCell::new(Deliveries::of(plan)));
-        let recording = RecordingOptions::default();
-        let (trace, _) =
-            Trace::record(plan, options, &recording, Some(Rc::clone(&deliveries)), None, sink);
-        let mut deliveries = deliveries.take();
-        deliveries.end(trace.ended_at);
-        Trace { deliveries, ..trace }
+        let recording =
+            RecordingOptions { records_deliveries: true, ..RecordingOptions::default() };
+        Trace::with_options(plan, options, &recording, sink)
     }
 
-    /// Runs a plan, and returns its story and the final world. With `deliveries`, also records bus
-    /// messages and the values of keys.
+    /// Runs a plan, and returns its trace and the final world.
     fn record(
         plan: &'a Plan,
         options: &Options,
         recording: &RecordingOptions,
-        deliveries: Option<Rc<RefCell<Deliveries>>>,
         extra_observer: Option<Box<dyn Observer>>,
         sink: &mut dyn Sink,
     ) -> (Trace<'a>, World) {
-        let recorder = Rc::new(RefCell::new(Recorder::new(plan, recording.records_rejections)));
+        let mut recorder = Recorder::new(plan, recording.records_rejections);
+        if recording.samples_keys {
+            recorder.keys = KeySampler::new(plan.nodes.len());
+        }
+        let recorder = Rc::new(RefCell::new(recorder));
         let mut script_recorder = ScriptRecorder {
             recorder: Rc::clone(&recorder),
             sink,
@@ -258,13 +261,16 @@ impl<'a> Trace<'a> {
                 .and_then(|condition| sim_runner::ChangeDetector::new_if_exact(plan, condition)),
             last_queried: None,
             changes: Vec::new(),
-            keys: deliveries.is_some().then(KeySampler::default),
             failed_steps: Vec::new(),
         };
 
         // A run accepts only one observer, so combine them.
-        let mut observer: Box<dyn Observer> = match deliveries {
-            Some(deliveries) => Box::new(DeliveryObserver(Rc::clone(&recorder), deliveries)),
+        let deliveries =
+            recording.records_deliveries.then(|| Rc::new(RefCell::new(Deliveries::of(plan))));
+        let mut observer: Box<dyn Observer> = match &deliveries {
+            Some(deliveries) => {
+                Box::new(DeliveryObserver(Rc::clone(&recorder), Rc::clone(deliveries)))
+            }
             None => Box::new(Rc::clone(&recorder)),
         };
         if let Some(extra_observer) = extra_observer {
@@ -277,10 +283,11 @@ impl<'a> Trace<'a> {
         let finished = sim_runner::run_watched(plan, options, &mut script_recorder, Some(observer));
 
         let condition_changes = script_recorder.changes;
-        let key_samples = script_recorder.keys.map_or_else(Vec::new, |keys| keys.samples);
         let report = finished.report.unwrap_or_default();
         let ended = finished.world.now();
         let mut recorder = recorder.take();
+        let key_samples = recorder.keys.take().map_or_else(Vec::new, |keys| keys.samples);
+        let deliveries = deliveries.map(|deliveries| deliveries.take().finish(ended));
         let write_log = recorder.writes.take();
         let script_writes = write_log.map(|log| log.finish(&finished.world)).unwrap_or_default();
         let trace = Trace {
@@ -290,6 +297,7 @@ impl<'a> Trace<'a> {
             condition_changes,
             violations: report.violations().cloned().collect(),
             key_samples,
+            deliveries: deliveries.unwrap_or_default(),
             data: finished.world.data_record(),
             failed_steps: script_recorder.failed_steps,
             differences: differences::reached(plan, &finished.world),

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::trace::cuts::Cuts;
-use crate::trace::deliveries::UnansweredPeriod;
+use crate::trace::pending_pings::PendingPingCursor;
 use crate::trace::quorum::Quorum;
 use crate::trace::service_snapshot::{ServiceSnapshot, ShardState};
 use crate::trace::timeline::Shard;
@@ -34,6 +34,7 @@ pub struct Playback<'s> {
     view: View,
     service: ServiceSnapshot<'s>,
     cuts: Cuts,
+    pings: PendingPingCursor<'s>,
     candidates: BTreeMap<NodeNo, ElectionProgress>,
     down: BTreeMap<NodeNo, &'static str>,
     /// The time at which each node's latest DEBUG SLEEP ends.
@@ -90,6 +91,7 @@ impl<'s> Playback<'s> {
             view: trace.initial_view().clone(),
             service: ServiceSnapshot::new(&trace.service),
             cuts: Cuts::default(),
+            pings: PendingPingCursor::new(trace.deliveries.unanswered_periods()),
             candidates: BTreeMap::new(),
             down: BTreeMap::new(),
             wake_times: BTreeMap::new(),
@@ -103,6 +105,7 @@ impl<'s> Playback<'s> {
         }
         self.now = at;
         self.service.seek(at);
+        self.pings.advance(at);
         let trace = self.trace;
         while let Some(event) = trace.events.get(self.applied_events).filter(|event| event.at <= at)
         {
@@ -243,34 +246,43 @@ impl<'s> Playback<'s> {
         if !self.is_responsive(node) {
             return BTreeMap::new();
         }
-        let node_view = self.node(node);
 
+        // A later entry replaces an earlier one, so the worst state wins.
         let mut peers = BTreeMap::new();
-        for ping in self.unanswered_pings().filter(|ping| ping.node == node) {
-            if self.node(ping.peer).id().is_some_and(|id| node_view.knows(id)) {
-                peers.insert(ping.peer, PeerHealth::PingUnanswered);
-            }
-        }
-
-        // A failure flag takes precedence over an unanswered ping.
-        for id in node_view.known() {
-            let health = if node_view.marks_failed(id) {
-                PeerHealth::Failed
-            } else if node_view.suspects(id) {
-                PeerHealth::Suspected
-            } else {
-                continue;
-            };
-            if let Some(peer) = self.trace.node(id) {
-                peers.insert(peer, health);
-            }
+        for health in [PeerHealth::PingUnanswered, PeerHealth::Suspected, PeerHealth::Failed] {
+            peers.extend(self.peers_with(node, health).map(|peer| (peer, health)));
         }
         peers
     }
 
-    fn unanswered_pings(&self) -> impl Iterator<Item = &UnansweredPeriod> {
-        let pings = self.trace.deliveries.unanswered_periods().iter();
-        pings.filter(|ping| ping.from <= self.now && ping.to.is_none_or(|to| to > self.now))
+    /// Returns the worst state among the [unhealthy peers](Playback::unhealthy_peers) of a node.
+    #[must_use]
+    pub fn worst_peer_health(&self, node: NodeNo) -> Option<PeerHealth> {
+        if !self.is_responsive(node) {
+            return None;
+        }
+        let worst_first = [PeerHealth::Failed, PeerHealth::Suspected, PeerHealth::PingUnanswered];
+        worst_first.into_iter().find(|&health| self.peers_with(node, health).next().is_some())
+    }
+
+    /// Returns the known peers of a node that are in a state, and possibly also in a worse one.
+    fn peers_with(
+        &self,
+        node: NodeNo,
+        health: PeerHealth,
+    ) -> Box<dyn Iterator<Item = NodeNo> + '_> {
+        let view = self.node(node);
+        let known_peer = move |id| self.trace.node(id).filter(|_| view.knows(id));
+        match health {
+            PeerHealth::Failed => Box::new(view.failed().filter_map(known_peer)),
+            PeerHealth::Suspected => Box::new(view.suspected().filter_map(known_peer)),
+            PeerHealth::PingUnanswered => {
+                let peers = self.pings.of_node(node).map(|ping| ping.peer);
+                Box::new(
+                    peers.filter(|&peer| self.node(peer).id().is_some_and(|id| view.knows(id))),
+                )
+            }
+        }
     }
 
     /// Returns `(count, quorum)`, where `count` is the number of masters that `node` knows to have
@@ -290,10 +302,9 @@ impl<'s> Playback<'s> {
     /// already flagged as PFAIL are skipped.
     #[must_use]
     pub fn oldest_unanswered_ping(&self) -> Option<(NodeNo, NodeNo, Time)> {
-        let oldest = self
-            .unanswered_pings()
-            .filter(|ping| self.is_responsive(ping.node) && self.is_unflagged(ping.node, ping.peer))
-            .min_by_key(|ping| ping.from)?;
+        let oldest = self.pings.oldest(|ping| {
+            self.is_responsive(ping.node) && self.is_unflagged(ping.node, ping.peer)
+        })?;
         Some((oldest.node, oldest.peer, oldest.from))
     }
 

@@ -57,6 +57,8 @@ pub(super) struct Recorder {
     address_watch: AddressWatch,
     /// `None` if the script has no write, because following commands slows a run down.
     pub(super) writes: Option<WriteLog>,
+    /// Samples the values of keys used in commands, if sampling is enabled.
+    pub(super) keys: Option<KeySampler>,
 }
 
 impl Recorder {
@@ -191,6 +193,9 @@ impl Recorder {
     }
 
     pub(super) fn record_cli_start(&mut self, start: &CliStart) {
+        if let Some(keys) = &mut self.keys {
+            keys.watch(&start.cli.words.join(" "));
+        }
         if let Some(text) = &start.delayed_step {
             self.record_input(start.at, ScriptInput::new(text.clone()));
         }
@@ -203,6 +208,9 @@ impl Recorder {
 
     /// Records a line typed into redis-cli, unless it answers a `--cluster` prompt.
     fn record_repl_input(&mut self, at: Time, line: &str) {
+        if let Some(keys) = &mut self.keys {
+            keys.watch(line);
+        }
         let Some(command) = self.running.foreground_mut() else { return };
         if !command.cli.is_cluster_manager()
             && let EventKind::Input(program) = &self.events[command.first_event].kind
@@ -258,6 +266,7 @@ impl Observer for Recorder {
         Subscription {
             packets: true,
             commands: self.records_rejections || self.writes.is_some(),
+            keys: self.keys.is_some(),
             ..View::FULL_SUBSCRIPTION
         }
     }
@@ -270,6 +279,9 @@ impl Observer for Recorder {
         self.update_side_records(record.at, &record.payload);
         if let Some(writes) = &mut self.writes {
             writes.record(record.at, &record.payload);
+        }
+        if let Some(keys) = &mut self.keys {
+            keys.record(&record.payload);
         }
 
         // Keep the context that this event and later ones are annotated with.
@@ -324,18 +336,11 @@ pub(super) struct ScriptRecorder<'s> {
     pub(super) last_queried: Option<Time>,
     /// The changes in the result of the watched condition or query.
     pub(super) changes: Vec<ConditionChange>,
-    /// Samples the values of keys used in commands, if sampling is enabled.
-    pub(super) keys: Option<KeySampler>,
     pub(super) failed_steps: Vec<FailedStep>,
 }
 
 impl Sink for ScriptRecorder<'_> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
-        if let Some(keys) = &mut self.keys
-            && let RecordEvent::Typed(line) = &record.what
-        {
-            keys.watch(line);
-        }
         self.recorder.borrow_mut().record_script_event(record);
         self.sink.record(record)
     }
@@ -363,9 +368,6 @@ impl SinkHooks for ScriptRecorder<'_> {
     }
 
     fn cli_started(&mut self, start: &CliStart) {
-        if let Some(keys) = &mut self.keys {
-            keys.watch(&start.cli.words.join(" "));
-        }
         self.recorder.borrow_mut().record_cli_start(start);
         self.sink.hooks().cli_started(start);
     }
@@ -399,7 +401,7 @@ impl SinkHooks for ScriptRecorder<'_> {
         };
         let recorder = self.recorder.borrow();
         let has_writes = recorder.writes.as_ref().is_some_and(WriteLog::follows_writes);
-        let has_samples = self.keys.as_ref().is_some_and(|keys| keys.is_needed() || has_writes);
+        let has_samples = recorder.keys.as_ref().is_some_and(|keys| keys.is_needed() || has_writes);
         has_query || has_samples || recorder.address_watch.is_needed()
     }
 
@@ -407,9 +409,9 @@ impl SinkHooks for ScriptRecorder<'_> {
     /// between true and false.
     fn inspect(&mut self, world: &World, output: &str) {
         let now = world.now();
-        if let Some(keys) = &mut self.keys {
+        if let Recorder { keys: Some(keys), writes, .. } = &mut *self.recorder.borrow_mut() {
             keys.sample(world);
-            if let Some(writes) = &mut self.recorder.borrow_mut().writes {
+            if let Some(writes) = writes {
                 writes.sample_copies(world);
             }
         }

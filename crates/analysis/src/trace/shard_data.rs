@@ -1,4 +1,4 @@
-//! Recognises the data of a shard among lost or stranded keys, by the keys that stand for it.
+//! Recognises the placeholder keys of a shard's `[data]` among lost or stranded keys.
 
 use std::collections::BTreeSet;
 

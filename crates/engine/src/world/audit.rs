@@ -137,9 +137,13 @@ impl<P: Program> World<P> {
     }
 
     fn audit_bus_links(&self, number: NodeNo, bus: &Bus) {
+        let running = &self.machines[number.index()].running;
+        let has_redials = running.iter().any(|running| running.redials.is_some());
         for &peer in bus.table.order() {
             let Some(link) = bus.table.link(peer) else { continue };
-            if self.network.connection(link).retired && self.refusals.find(link).is_some() {
+            if self.network.connection(link).retired
+                && (has_redials || self.refusals.find(link).is_some())
+            {
                 continue;
             }
             self.audit_socket(number, link);

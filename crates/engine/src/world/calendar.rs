@@ -1,6 +1,6 @@
 //! A calendar queue with one bucket for each microsecond of the near future.
 //!
-//! Items are pushed in the order of their IDs, so a bucket never needs sorting.
+//! Items are nearly always pushed in the order of their IDs, and then go to the end of their bucket.
 
 use crate::world::queue::EventKey;
 use sim_core::Span;
@@ -98,18 +98,34 @@ impl<T> Calendar<T> {
         let bucket = bucket_of(key);
         let bit = 1 << (bucket % 64);
         if self.occupied[bucket / 64] & bit != 0 {
-            let tail = &mut self.entries[usize::from(self.tails[bucket])];
-            debug_assert!(tail.key.at == key.at && tail.key.id < key.id, "an item is out of order");
-            self.entries[usize::from(position)].next = std::mem::replace(&mut tail.next, position);
+            self.add_to_bucket(bucket, position);
+        } else {
+            self.tails[bucket] = position;
         }
-        self.tails[bucket] = position;
         self.occupied[bucket / 64] |= bit;
         self.occupied_words |= 1 << (bucket / 64);
 
-        if key.at < self.earliest.at {
+        if key < self.earliest {
             self.earliest = key;
         }
         position.into()
+    }
+
+    /// Links an entry into an occupied bucket, in the order of the IDs.
+    #[inline(always)]
+    fn add_to_bucket(&mut self, bucket: usize, position: u16) {
+        let key = self.entries[usize::from(position)].key;
+        let mut previous = usize::from(self.tails[bucket]);
+        debug_assert!(self.entries[previous].key.at == key.at, "an item is beyond the horizon");
+        if self.entries[previous].key.id < key.id {
+            self.tails[bucket] = position;
+        } else {
+            while self.entries[usize::from(self.entries[previous].next)].key.id < key.id {
+                previous = self.entries[previous].next.into();
+            }
+        }
+        self.entries[usize::from(position)].next =
+            std::mem::replace(&mut self.entries[previous].next, position);
     }
 
     /// Removes the earliest item. The calendar must not be empty.
@@ -174,8 +190,10 @@ mod tests {
             let mut calendar = Calendar::default();
             let mut expected = BTreeMap::new();
             let mut now = Time::ZERO;
-            for (id, step) in (0..).zip(steps) {
+            for (number, step) in (0..).zip(steps) {
                 if let Some(delay) = step {
+                    // Some items have lower IDs than earlier ones.
+                    let id = number ^ 5;
                     let key = EventKey { at: now + Span(delay), id: EventId(id) };
                     calendar.push(key, id);
                     expected.insert(key, id);

@@ -27,7 +27,7 @@ enum EffectFlow {
     Stop,
 }
 
-fn is_instant_record(effect: &Effect) -> bool {
+pub(super) fn is_instant_record(effect: &Effect) -> bool {
     matches!(
         effect,
         Effect::Notice(_)
@@ -132,6 +132,7 @@ impl<P: Program> World<P> {
             Effect::Send(link, packet) => self.send_packet(node, link, packet),
             Effect::Broadcast(links, packet) => self.broadcast(node, &links, &packet),
             Effect::Connect { link, peer, to } => self.connect(node, link, peer, &to),
+            Effect::Redial { parked, attempts } => self.begin_redials(node, parked, attempts),
             Effect::Close(link) => self.close_bus_link(node, link),
             Effect::AbortLink(link) => {
                 self.materialise(link);
@@ -269,6 +270,9 @@ impl<P: Program> World<P> {
 
     #[inline]
     pub(super) fn send_packet(&mut self, node: NodeNo, link: LinkId, packet: Box<Packet>) {
+        if let Some(redial) = self.redial_on(node, link) {
+            return self.send_on_redial(node, redial, packet);
+        }
         self.materialise(link);
         self.record_send(node, link, &packet);
         let messages = MessageMatch::Bus(packet.kind);
@@ -285,10 +289,15 @@ impl<P: Program> World<P> {
     }
 
     #[inline(always)]
-    fn record_send(&mut self, node: NodeNo, link: LinkId, packet: &Packet) {
+    pub(super) fn count_sent(&mut self, packet: &Packet) {
         self.stats.sent[packet.kind as usize] += 1;
         self.stats.bytes += u64::from(packet.wire_bytes());
         self.stats.gossip_entries += packet.gossip.len() as u64;
+    }
+
+    #[inline(always)]
+    fn record_send(&mut self, node: NodeNo, link: LinkId, packet: &Packet) {
+        self.count_sent(packet);
         if self.observers.subscription.packets {
             let to = self.network.peer_site(link);
             self.record(RecordPayload::Sent { link, from: node, to, packet });
@@ -355,12 +364,15 @@ impl<P: Program> World<P> {
             self.record_reply(node, link, frame.ends_command);
         }
 
+        let wanted = self.observers.subscription;
+        let is_observed = wanted.commands || (wanted.errors && frame.reply.error().is_some());
+
         // Only redis-cli and external clients distinguish RESP3 and out-of-band messages.
         let is_resp2_reply = frame.ends_command && !frame.is_resp3;
         if !is_resp2_reply
             && let Some(ClientOwner::Cli(_) | ClientOwner::External(_)) = self.owner_of(link)
         {
-            if self.observers.subscription.commands {
+            if is_observed {
                 let reply = frame.reply.clone().into_resp2();
                 self.record(RecordPayload::Reply { node, client: link, reply: &reply });
             }
@@ -369,7 +381,7 @@ impl<P: Program> World<P> {
         }
 
         let reply = frame.reply.into_resp2();
-        if self.observers.subscription.commands {
+        if is_observed {
             self.record(RecordPayload::Reply { node, client: link, reply: &reply });
         }
         let boxed = self.spare_replies.pack(reply);
@@ -383,6 +395,8 @@ impl<P: Program> World<P> {
     }
 
     pub(super) fn make_busy(&mut self, node: NodeNo, busy: BusyState) {
+        self.unpark_dialled_peers(node);
+
         // In these two states, the process still counts as running.
         if !matches!(busy, BusyState::Idle | BusyState::Working) {
             self.activity.touch(node);

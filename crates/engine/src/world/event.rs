@@ -24,6 +24,8 @@ pub(crate) enum WorldEvent {
     Timer(NodeNo, Incarnation, ProcessTimer),
     /// The kernel finishes closing the sockets of a killed process.
     ClosePorts(NodeNo, Incarnation),
+    /// All attempts of a node to reach its parked peers have been refused.
+    EndRedials(NodeNo),
     /// Reseeds the random streams, except those of network latencies.
     Reseed(Seed),
     /// An event on a connection. It holds a reference that keeps the connection alive.

@@ -149,11 +149,14 @@ impl<P: Program> World<P> {
 
     /// Drops all of a machine's connections and unsent data without notifying its peers.
     fn drop_connections_silently(&mut self, node: NodeNo) {
-        for link in self.sockets_of(node) {
-            self.drop_silently(link);
+        let ends = self.ends_of(node);
+        for &link in &ends {
+            if self.network.state(link).is_in_use() {
+                self.drop_silently(link);
+            }
         }
         self.network.power_off(node);
-        self.arm_keepalives();
+        self.arm_keepalives_after_power_loss(&ends);
     }
 
     pub(super) fn lose_power(&mut self, node: NodeNo) {
@@ -280,6 +283,7 @@ impl<P: Program> World<P> {
 
     /// Begins a new event for a fault and notifies the observers.
     pub(super) fn begin_fault(&mut self, fault: &Fault) {
+        self.unpark_all();
         let (tag, subject) = fault.fingerprint_key();
         self.begin_external(tag, subject);
         self.activity.touch_all();

@@ -14,6 +14,7 @@ pub(crate) enum EventTag {
     Resend = 5,
     OrphanTimeout = 6,
     Keepalive = 7,
+    Redial = 8,
     BootStep = 16,
     CallDone = 17,
     Terminate = 18,

@@ -7,6 +7,7 @@ use crate::network::message::{LinkKind, Message};
 use crate::world::event::{Incarnation, ProcessTimer};
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::{BusyState, PendingInput, ProcessInput};
+use crate::world::parking::ParkingState;
 use crate::world::queue::EventKey;
 use crate::world::{NextTick, Program, RecordPayload, World};
 use sim_core::{Args, Rule, Span};
@@ -60,7 +61,7 @@ impl<P: Program> World<P> {
         // arrived in the same event loop iteration. Wait briefly so that these messages are handled
         // as one batch.
         if is_fail(&input) && machine.setup.config.version.has(Rule::StartFailoverOnFail) {
-            running.busy = BusyState::Working;
+            self.make_busy(node, BusyState::Working);
             self.set_timer(node, self.input_cost, ProcessTimer::Wake);
             self.queue_input(node, input);
             return;
@@ -353,6 +354,9 @@ impl<P: Program> World<P> {
         let Some(running) = &mut machine.running else { return };
         let was_idle = running.program.try_idle_tick(now);
         if !was_idle {
+            if self.parking != ParkingState::Off {
+                self.park_peers(node);
+            }
             self.handle(node, Input::Tick);
         }
 
@@ -419,6 +423,11 @@ impl<P: Program> World<P> {
     /// Passes an input to a process and executes the resulting effects.
     #[inline]
     pub(super) fn handle(&mut self, node: NodeNo, input: Input<'_>) {
+        let has_parked_peers = self.machines[node.index()].has_parked_peers;
+        if has_parked_peers {
+            self.end_refused_redials(node);
+        }
+
         let machine = &mut self.machines[node.index()];
         let now = machine.clock(self.start, self.now);
         let Some(running) = &mut machine.running else { return };
@@ -430,6 +439,9 @@ impl<P: Program> World<P> {
         machine.may_have_new_claim.set(true);
         self.activity.touch(node);
 
+        if has_parked_peers {
+            self.review_redials(node);
+        }
         self.record_key_events(node);
         if !self.outbox.effects.is_empty() {
             self.execute_effects(node);

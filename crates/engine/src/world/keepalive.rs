@@ -19,12 +19,29 @@ const PROBES_MAX: u8 = 3;
 impl<P: Program> World<P> {
     /// Starts the keepalive timer of each inbound bus link whose peer has become unreachable.
     pub(super) fn arm_keepalives(&mut self) {
+        self.events_at_keepalive_scan = Some(self.stats.events);
+        self.arm_keepalives_of(self.network.accepted_ends());
+    }
+
+    /// Like `arm_keepalives`, after the machine with these connection ends has lost power. When a
+    /// zone loses power, only its first machine causes a scan of all links.
+    pub(super) fn arm_keepalives_after_power_loss(&mut self, ends: &[LinkId]) {
+        // Any event may have accepted a connection over a path that is already cut.
+        if self.events_at_keepalive_scan != Some(self.stats.events) {
+            self.arm_keepalives();
+            return;
+        }
+        let outbound = ends.iter().filter(|end| end.is_initiator());
+        self.arm_keepalives_of(outbound.map(|end| end.other()));
+    }
+
+    fn arm_keepalives_of(&mut self, accepted_ends: impl Iterator<Item = LinkId>) {
         let mut versions = self.machines.iter().map(|machine| machine.setup.config.version);
         if !versions.any(|version| version.has(Rule::InboundLinkKeepalive)) {
             return;
         }
 
-        for link in self.network.accepted_ends() {
+        for link in accepted_ends {
             let Some((_, idle_time)) = self.keepalive_of(link) else { continue };
             let is_unreachable = self.network.probe(self.now, link) == ProbeOutcome::Unanswered;
             if !is_unreachable || self.keepalive_links.contains(&link) {

@@ -40,6 +40,7 @@ impl<P: Program> Machine<P> {
             pid_rng: Box::new(seed.stream(RngPurpose::Pid, u64::from(node), 0)),
             running: None,
             has_lingering_ports: false,
+            has_parked_peers: false,
             may_have_new_claim: false.into(),
             setup: Box::new(setup),
         }
@@ -217,6 +218,8 @@ impl<P: Program> World<P> {
 
     /// Removes a process and cleans up after it. `termination` determines what survives on disk.
     pub(super) fn reap(&mut self, node: NodeNo, exit: Option<Exit>, termination: Termination) {
+        self.unpark_peers(node);
+
         // Find the keys that have no other copy while the process still exists.
         let at_risk = self.keys_only_on(node);
         let machine = &mut self.machines[node.index()];

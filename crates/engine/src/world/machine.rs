@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use crate::network::message::Message;
 use crate::world::disk::VirtualDisk;
 use crate::world::event::Incarnation;
+use crate::world::parking::RedialRound;
 use crate::world::queue::EventId;
 use crate::world::setup::NodeSetup;
 use sim_core::{Reply, RngStream, Span, Time, Wall};
@@ -44,6 +45,8 @@ pub(crate) struct Machine<P> {
     pub(crate) running: Option<Box<RunningProcess<P>>>,
     /// Whether the listening sockets of a killed process are still open.
     pub(crate) has_lingering_ports: bool,
+    /// Whether the process may have [parked](super::parking) some of its peers.
+    pub(crate) has_parked_peers: bool,
     /// Whether the process has handled an input since the slot owners were last computed.
     pub(crate) may_have_new_claim: Cell<bool>,
 }
@@ -67,6 +70,7 @@ pub(crate) struct RunningProcess<P> {
     pub(crate) before_sleep_pending: bool,
     /// Whether a cron tick came due while the process was blocked.
     pub(crate) tick_overdue: bool,
+    pub(crate) redials: Option<RedialRound>,
     pub(crate) loop_rng: RngStream,
     /// A counter that gives each call timeout a unique ID.
     pub(crate) call_timeouts: u32,
@@ -201,6 +205,7 @@ impl<P> RunningProcess<P> {
             inbox: VecDeque::new(),
             before_sleep_pending: false,
             tick_overdue: false,
+            redials: None,
             loop_rng,
             call_timeouts: 0,
             load_step_due: false,

@@ -37,6 +37,7 @@ mod loading;
 mod machine;
 mod memory;
 pub(crate) mod observe;
+mod parking;
 mod program;
 pub(crate) mod queue;
 mod read_order;
@@ -118,12 +119,15 @@ pub struct World<P: Program = Node> {
     /// The ID of the event being processed.
     current_event: EventId,
     cause: EventId,
+    /// Of the events at the current time, those up to this ID have run.
+    last_run_id: EventId,
     /// The index of the event loop iteration within the current batch of effects. A process can run
     /// several iterations at the same instant.
     iteration: u8,
     queue: Queue<ScheduledEvent>,
     ticks: TickQueue<NextTick>,
     refusals: Refusals,
+    parking: parking::ParkingState,
 
     //
     // Machines and the network
@@ -133,6 +137,8 @@ pub struct World<P: Program = Node> {
     network: Network,
     /// The inbound bus links that have a keepalive timer.
     keepalive_links: BTreeSet<LinkId>,
+    /// The number of events that had run when all links were last checked for that timer.
+    events_at_keepalive_scan: Option<u64>,
     clients: OpenClients,
     remote: RemoteServers,
 
@@ -213,14 +219,17 @@ impl<P: Program> World<P> {
             last_id: EventId(0),
             current_event: EventId(0),
             cause: EventId(0),
+            last_run_id: EventId(0),
             queue: Queue::default(),
             ticks: TickQueue::default(),
             refusals: Refusals::default(),
+            parking: parking::ParkingState::Off,
             network,
             machines,
             clients: OpenClients::default(),
             remote: RemoteServers::default(),
             keepalive_links: BTreeSet::new(),
+            events_at_keepalive_scan: None,
             ids,
             outbox: Outbox { memory: MemoryLedger::new(setup.memory_budget), ..Outbox::default() },
             spare_messages: BoxPool::default(),
@@ -386,7 +395,10 @@ impl<P: Program> World<P> {
 
     /// Registers an observer for all subsequent events.
     pub fn observe(&mut self, observer: Box<dyn Observer>) {
-        self.materialise_all();
+        if observer.subscription().links {
+            self.stop_parking();
+        }
+        self.materialise_refusals();
         self.outbox.view_observers += u32::from(observer.subscription().views);
         self.reattach(observer);
     }
@@ -407,6 +419,7 @@ impl<P: Program> World<P> {
     pub fn reattach(&mut self, observer: Box<dyn Observer>) {
         self.observers.add(observer);
         self.outbox.key_log.is_enabled = self.observers.ledger.is_some();
+        self.outbox.key_log.wants_writes |= self.observers.subscription.keys;
         self.outbox.log_level = self.observers.subscription.log;
         self.outbox.wants_notices = self.observers.subscription.notices;
         self.outbox.wants_views = self.observers.subscription.views;
@@ -479,8 +492,9 @@ impl<P: Program> World<P> {
     #[inline]
     pub(crate) fn step_or_advance(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let had_event = self.step_until(limit)?;
-        if !had_event {
-            self.now = self.now.max(limit);
+        if !had_event && limit >= self.now {
+            self.now = limit;
+            self.last_run_id = self.last_id;
         }
         Ok(had_event)
     }
@@ -500,6 +514,7 @@ impl<P: Program> World<P> {
         debug_assert!(cause.0 < key.id.0, "a cause must precede its effects");
         self.now = key.at;
         self.current_event = key.id;
+        self.last_run_id = key.id;
         self.cause = cause;
         self.stats.events += 1;
         self.fingerprint.mix(key.at.0);
@@ -554,6 +569,7 @@ impl<P: Program> World<P> {
             }
             WorldEvent::Start(node) => self.start_preformed(node),
             WorldEvent::StartConverged(topology) => self.start_converged(&topology),
+            WorldEvent::EndRedials(node) => self.end_refused_redials(node),
             WorldEvent::Reseed(seed) => self.reseed(seed),
             WorldEvent::ClosePorts(node, incarnation) => {
                 self.on_close_ports_timer(node, incarnation)

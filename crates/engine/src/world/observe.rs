@@ -87,6 +87,10 @@ pub struct Subscription {
     pub views: bool,
     /// Client commands and replies, on both the client and the server side.
     pub commands: bool,
+    /// The error replies among those records.
+    pub errors: bool,
+    /// Changes to keys. This needs the [record of data](Observer::wants_data_record).
+    pub keys: bool,
     /// Saves of nodes.conf.
     pub disk: bool,
 }
@@ -103,6 +107,8 @@ impl Subscription {
             notices: true,
             views: true,
             commands: true,
+            errors: true,
+            keys: true,
             disk: true,
         }
     }
@@ -121,6 +127,8 @@ impl Subscription {
             notices: self.notices || other.notices,
             views: self.views || other.views,
             commands: self.commands || other.commands,
+            errors: self.errors || other.errors,
+            keys: self.keys || other.keys,
             disk: self.disk || other.disk,
         }
     }
@@ -142,8 +150,11 @@ impl Subscription {
             | RecordPayload::Intercepted(..) => self.faults,
             RecordPayload::Notice { notice, .. } if notice.is_view_notice() => self.views,
             RecordPayload::Notice { .. } => self.notices,
+            RecordPayload::Reply { reply, .. } => {
+                self.commands || (self.errors && reply.error().is_some())
+            }
+            RecordPayload::KeyChanged { .. } => self.keys,
             RecordPayload::Command { .. }
-            | RecordPayload::Reply { .. }
             | RecordPayload::ClientConnecting { .. }
             | RecordPayload::ClientCommand { .. }
             | RecordPayload::Traffic(_)
@@ -267,6 +278,12 @@ pub enum RecordPayload<'a> {
         /// The server's end of the connection.
         client: LinkId,
         reply: &'a Reply,
+    },
+    /// A running node has written or removed a key. Loading a file is not reported.
+    KeyChanged {
+        node: NodeNo,
+        /// `None` if the whole dataset was replaced.
+        key: Option<&'a [u8]>,
     },
     /// A client started connecting.
     ClientConnecting { client: ClientNo, to: SocketAddr },

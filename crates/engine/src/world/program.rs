@@ -124,8 +124,12 @@ pub trait Program: Sized {
     /// Returns the keys that remain on disk after the process dies.
     fn surviving_keys(self, termination: Termination) -> Option<Keyspace>;
 
-    /// Returns the program as a [`Node`] if it is one, so that the engine can audit it.
+    /// Returns the program as a [`Node`] if it is one, for audits and fast paths.
     fn as_node(&self) -> Option<&Node> {
+        None
+    }
+
+    fn as_node_mut(&mut self) -> Option<&mut Node> {
         None
     }
 }
@@ -248,6 +252,10 @@ impl Program for Node {
     }
 
     fn as_node(&self) -> Option<&Node> {
+        Some(self)
+    }
+
+    fn as_node_mut(&mut self) -> Option<&mut Node> {
         Some(self)
     }
 }

@@ -10,12 +10,12 @@
 use crate::network::message::LinkKind;
 use crate::network::{NodeNo, RefusedConnect, Site};
 use crate::world::calendar::{Calendar, HORIZON};
-use crate::world::event::{LinkEvent, WorldEvent};
+use crate::world::event::{LinkEvent, ScheduledEvent, WorldEvent};
 use crate::world::fingerprint::EventTag;
 use crate::world::queue::EventKey;
 use crate::world::{BudgetSpent, Program, World};
 use sim_core::{Endpoint, EventId, Time};
-use sim_node::{Ctx, LinkId, PeerIx};
+use sim_node::{Ctx, LinkId, PeerIx, Redial};
 
 /// The marker of a position that holds no refusal.
 const VACANT: u32 = u32::MAX;
@@ -45,14 +45,18 @@ impl Refusals {
         self.calendar.peek()
     }
 
+    #[inline(always)]
+    fn push(&mut self, key: EventKey, refusal: PendingRefusal) {
+        let position = self.calendar.push(key, refusal);
+        match self.links.get_mut(position) {
+            Some(vacant) => *vacant = refusal.link.0,
+            None => self.links.push(refusal.link.0),
+        }
+    }
+
     /// Returns the position of a link that has no connection state.
     pub(super) fn find(&self, link: LinkId) -> Option<usize> {
-        const CHUNK_LEN: usize = 64;
-
-        // `contains` is vectorised, and `position` is not.
-        let start =
-            CHUNK_LEN * self.links.chunks(CHUNK_LEN).position(|group| group.contains(&link.0))?;
-        Some(start + self.links[start..].iter().position(|&other| other == link.0)?)
+        link.position_in(&self.links)
     }
 
     /// Returns the links on whose connections a refusal holds a reference.
@@ -85,12 +89,26 @@ impl<P: Program> World<P> {
         self.stats.dialled += 1;
         let key = EventKey { at: self.now + request.round_trip(), id: self.next_event_id() };
         let refusal = PendingRefusal { cause: self.current_event, link, node, peer, request };
-        let position = self.refusals.calendar.push(key, refusal);
-        match self.refusals.links.get_mut(position) {
-            Some(vacant) => *vacant = link.0,
-            None => self.refusals.links.push(link.0),
-        }
+        self.refusals.push(key, refusal);
         true
+    }
+
+    /// Schedules the refusal of an attempt that began while its peer was parked.
+    pub(super) fn insert_refusal(
+        &mut self,
+        key: EventKey,
+        cause: EventId,
+        node: NodeNo,
+        Redial { peer, link, .. }: Redial,
+        request: RefusedConnect,
+    ) {
+        if !self.refusals.calendar.is_full() {
+            return self.refusals.push(key, PendingRefusal { cause, link, node, peer, request });
+        }
+        self.network.dial_refused(key.at, node, link, LinkKind::Bus(peer), request);
+        self.network.connection_mut(link).references += 1;
+        let kind = WorldEvent::Link(link, LinkEvent::NoListener);
+        self.queue.push(key, ScheduledEvent { cause, kind });
     }
 
     /// Runs the events before `end` for as long as they are refusals that change nothing but the
@@ -148,7 +166,11 @@ impl<P: Program> World<P> {
             return false;
         }
 
+        // The general path first ends the earlier attempts to reach parked peers.
         let machine = &mut self.machines[node.index()];
+        if machine.has_parked_peers {
+            return false;
+        }
         let now = machine.clock(self.start, key.at);
         let Some(running) = machine.running.as_mut().filter(|running| !running.is_blocked()) else {
             return false;
@@ -188,8 +210,14 @@ impl<P: Program> World<P> {
     }
 
     /// Puts all refusals on the general path. This must precede a search for sockets, and any new
-    /// listener, address or observer.
+    /// listener or address.
     pub(super) fn materialise_all(&mut self) {
+        self.unpark_all();
+        self.materialise_refusals();
+    }
+
+    /// Like `materialise_all`, but leaves parked peers alone.
+    pub(super) fn materialise_refusals(&mut self) {
         for position in 0..self.refusals.links.len() {
             self.materialise_at(position);
         }
@@ -197,6 +225,13 @@ impl<P: Program> World<P> {
 
     /// Returns the connection ends of a node that are open or still connecting.
     pub(super) fn sockets_of(&mut self, node: NodeNo) -> Vec<LinkId> {
+        let mut ends = self.ends_of(node);
+        ends.retain(|&link| self.network.state(link).is_in_use());
+        ends
+    }
+
+    /// Like `sockets_of`, but includes the ends that have been closed.
+    pub(super) fn ends_of(&mut self, node: NodeNo) -> Vec<LinkId> {
         self.materialise_all();
         self.network.ends_at(Site::Node(node))
     }

@@ -96,6 +96,8 @@ impl View {
         notices: true,
         views: false,
         commands: false,
+        errors: false,
+        keys: false,
         disk: false,
     };
 
@@ -384,6 +386,18 @@ impl NodeView {
     #[must_use]
     pub fn marks_failed(&self, node: NodeIx) -> bool {
         self.failed.contains(&node)
+    }
+
+    /// Returns the peers that are flagged as PFAIL.
+    #[doc(hidden)]
+    pub fn suspected(&self) -> impl Iterator<Item = NodeIx> {
+        self.suspected.iter().copied()
+    }
+
+    /// Returns the peers that are marked as FAIL.
+    #[doc(hidden)]
+    pub fn failed(&self) -> impl Iterator<Item = NodeIx> {
+        self.failed.iter().copied()
     }
 
     /// Returns the masters that have reported the peer as failing to this node.

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use crate::base::layout::{Layout, LayoutSnapshot};
 use crate::base::moved_slots::MovedSlots;
+use crate::base::node_history::NodeHistories;
 use crate::base::topology::Topology;
 use crate::trial;
 use crate::trial::differences::DifferenceNames;
@@ -96,6 +97,9 @@ pub(crate) struct FinalCluster {
     pub(crate) topology: Topology,
     /// The settings of each running node, by node number.
     pub(crate) configs: Vec<Option<Config>>,
+    pub(crate) histories: NodeHistories,
+    /// The replicas whose link to their master is up.
+    pub(crate) synced_replicas: Vec<NodeNo>,
     pub(crate) has_open_slots: bool,
     /// The slots that no running master has.
     pub(crate) unowned_slots: SlotSet,
@@ -106,7 +110,7 @@ pub(crate) struct FinalCluster {
 }
 
 impl FinalCluster {
-    fn of(world: &World, plan: &Plan) -> FinalCluster {
+    fn of(world: &World, plan: &Plan, histories: NodeHistories) -> FinalCluster {
         let view = WorldView(world);
         let topology =
             Topology::from_running_cluster(&view, &plan.roster).with_chained_replicas(&view, plan);
@@ -141,6 +145,8 @@ impl FinalCluster {
         FinalCluster {
             topology,
             configs: configs.collect(),
+            histories,
+            synced_replicas: plan.roster.all().filter(|&node| view.has_master_link(node)).collect(),
             has_open_slots: plan.roster.all().any(|node| view.is_migrating(node)),
             unowned_slots,
             emptied_nodes,
@@ -174,7 +180,7 @@ impl ProcedureDryRun {
             }
         }
 
-        let DryRunObserver { service, moved } = observer.take();
+        let DryRunObserver { service, moved, histories } = observer.take();
         let downtime = service.clients(finished.world.now()).downtime();
         let outages = downtime.filter(|period| period.service.served_by.is_none());
         let data = finished.world.data_record();
@@ -189,7 +195,7 @@ impl ProcedureDryRun {
             seed,
             failed_step: failed_step_index(plan, &finished.summary),
             layouts,
-            final_cluster: FinalCluster::of(&finished.world, plan),
+            final_cluster: FinalCluster::of(&finished.world, plan, histories),
             harm,
             moved_slots: moved.slots,
             unchecked_failures: failed_steps,
@@ -313,16 +319,18 @@ impl Sampler for StateSampler<'_> {
     }
 }
 
-/// An observer of the service and the slots, which also makes the world follow the keys.
+/// An observer of the service, the slots and the nodes, which also makes the world follow the keys.
 #[derive(Default)]
 struct DryRunObserver {
     service: ServiceLog,
     moved: MovedSlots,
+    histories: NodeHistories,
 }
 
 impl Observer for DryRunObserver {
     fn subscription(&self) -> Subscription {
-        self.service.subscription().union(self.moved.subscription())
+        let of_slots = self.service.subscription().union(self.moved.subscription());
+        of_slots.union(self.histories.subscription())
     }
 
     fn wants_data_record(&self) -> bool {
@@ -332,5 +340,6 @@ impl Observer for DryRunObserver {
     fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
         self.service.record(record, ids);
         self.moved.record(record, ids);
+        self.histories.record(record, ids);
     }
 }

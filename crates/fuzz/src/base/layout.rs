@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use sim_core::{NodeId, majority};
-use sim_engine::{NodeNo, World};
+use sim_engine::{ActivityCounter, ChangeScope, NodeNo, World};
 use sim_runner::WorldView;
 use sim_runner::interpreter::ClusterView;
 use sim_scenario::NodeDirectory;
@@ -25,6 +25,47 @@ struct LayoutMember {
     has_atomic_migration: bool,
 }
 
+impl LayoutMember {
+    /// Returns a member with the size of its table.
+    fn of(view: &WorldView<'_>, node: NodeNo) -> (Option<LayoutMember>, Option<usize>) {
+        let size = view.known_nodes(node).filter(|&size| size > 1 && view.is_up(node));
+        let member = size.and_then(|_| view.myself(node)).map(|myself| LayoutMember {
+            id: myself.id,
+            master: myself.master,
+            has_slots: myself.slot_count > 0,
+            is_synced: view.has_master_link(node),
+            has_atomic_migration: view.migrates_atomically(node),
+        });
+        (member, size)
+    }
+}
+
+/// Follows the layout from event to event, and reads only the node that has run.
+#[derive(Default)]
+pub(crate) struct LayoutWatch {
+    activity: Option<ActivityCounter>,
+    nodes: Vec<(Option<LayoutMember>, Option<usize>)>,
+}
+
+impl LayoutWatch {
+    /// Returns the layout, unless it is certain to be that of the last call.
+    pub(crate) fn poll(&mut self, world: &World, directory: &NodeDirectory) -> Option<Layout> {
+        let view = WorldView(world);
+        let earlier = self.activity.replace(world.activity());
+        match earlier.map(|earlier| world.activity().changes_since(earlier)) {
+            Some(ChangeScope::None) => return None,
+            Some(ChangeScope::Node(node))
+                if self.nodes[node.index()] == LayoutMember::of(&view, node) =>
+            {
+                return None;
+            }
+            _ => {}
+        }
+        self.nodes = directory.all().map(|node| LayoutMember::of(&view, node)).collect();
+        Some(Layout::of(world, directory))
+    }
+}
+
 impl Layout {
     pub(crate) fn of(world: &World, directory: &NodeDirectory) -> Layout {
         let view = WorldView(world);
@@ -32,16 +73,8 @@ impl Layout {
             Layout { members: Vec::with_capacity(directory.len()), member_counts_agree: true };
         let mut first_size = None;
         for node in directory.all() {
-            let size = view.known_nodes(node).filter(|&size| size > 1 && view.is_up(node));
-            let myself = size.and_then(|_| view.myself(node));
-            layout.members.push(myself.map(|myself| LayoutMember {
-                id: myself.id,
-                master: myself.master,
-                has_slots: myself.slot_count > 0,
-                is_synced: view.has_master_link(node),
-                has_atomic_migration: view.migrates_atomically(node),
-            }));
-
+            let (member, size) = LayoutMember::of(&view, node);
+            layout.members.push(member);
             first_size = first_size.or(size);
             layout.member_counts_agree &= size.is_none() || size == first_size;
         }

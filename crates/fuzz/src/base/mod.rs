@@ -5,6 +5,8 @@
 pub(crate) mod dry_run;
 pub(crate) mod layout;
 mod moved_slots;
+pub(crate) mod node_history;
+pub(crate) mod parsed_setup;
 pub(crate) mod procedure;
 pub(crate) mod promises;
 pub(crate) mod scope;

@@ -1,13 +1,16 @@
 //! Decides which nodes and shards a scenario can tell apart, other than by their settings.
 
 use crate::base::BaseScenario;
+use crate::base::dry_run::FinalCluster;
 use crate::base::promises::{concerns_data, is_zero_check};
 use crate::base::script::LineRole;
+use crate::exhaustive::domains::named_groups;
 use crate::exhaustive::partial_cuts::NodeClass;
 use crate::exhaustive::symmetry::first_occurrence_indices;
 use sim_core::{SLOTS, Slot, SlotSet};
 use sim_engine::{ClientLibrary, NodeNo, WorkloadSettings};
 use sim_node::config::Config;
+use sim_scenario::GroupKind;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ShardData};
 use sim_scenario::step::Step;
@@ -88,7 +91,7 @@ pub(super) fn shard_classes(plan: &Plan) -> Vec<ShardClass> {
     classes
 }
 
-/// Returns the class of each node for the partial cuts of `--survive`, indexed by node number.
+/// Returns the class of each node for the faults of `--survive`, indexed by node number.
 pub(super) fn node_classes(base: &BaseScenario, plan: &Plan, may_merge: bool) -> Vec<NodeClass> {
     let shards = &base.topology().shards;
     let configs = Vec::from_iter(plan.nodes.iter().map(comparable_config));
@@ -129,6 +132,29 @@ pub(super) fn node_classes(base: &BaseScenario, plan: &Plan, may_merge: bool) ->
         }
     }
     classes
+}
+
+/// Divides `classes` further by the place of each node, and by what a procedure has done to it.
+pub(super) fn after_procedure(
+    classes: &[NodeClass],
+    end: &FinalCluster,
+    plan: &Plan,
+) -> Vec<usize> {
+    let zones = named_groups(plan, GroupKind::Zone);
+    let mut traits = Vec::new();
+    for node in plan.roster.all() {
+        let zone = zones.iter().position(|(_, nodes)| nodes.contains(&node));
+        let clock_offset = plan.nodes[node.index()].clock_offset;
+        let is_synced = end.synced_replicas.contains(&node);
+        traits.push((
+            classes[node.index()],
+            zone,
+            clock_offset,
+            is_synced,
+            end.histories.get(node),
+        ));
+    }
+    first_occurrence_indices(&traits)
 }
 
 fn checks_threshold(step: &Step) -> bool {

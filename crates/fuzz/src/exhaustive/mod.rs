@@ -14,6 +14,7 @@ pub(crate) mod domains;
 mod equivalence;
 mod layout;
 mod partial_cuts;
+mod representatives;
 mod risk;
 #[cfg(test)]
 mod soundness_tests;
@@ -25,6 +26,7 @@ mod tests;
 mod timing;
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 pub use bounds::{
     PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit, SearchBounds,
@@ -32,6 +34,7 @@ pub use bounds::{
 pub(crate) use equivalence::KEY_SKEW_PERCENT;
 pub use survival::SurvivalOptions;
 
+use crate::base::parsed_setup::ParsedSetup;
 use crate::base::{BaseScenario, InvalidBaseScenario};
 use crate::exhaustive::block::ScheduleBlock;
 use crate::exhaustive::layout::ClusterLayout;
@@ -92,6 +95,7 @@ pub struct ScheduleSpace {
     equivalence: Equivalence,
     /// The faults that replace the blocks in a search of failure domains.
     pub(crate) survival: Option<SurvivalSearch>,
+    pub(crate) parsed_setup: Option<Arc<ParsedSetup>>,
 }
 
 impl SearchBounds {
@@ -152,6 +156,7 @@ impl ScheduleSpace {
             blocks,
             equivalence,
             survival: None,
+            parsed_setup: None,
         };
         if space.case_count() > CASES_MAX {
             return Err(InvalidSearch::TooManyCases);
@@ -200,8 +205,8 @@ impl ScheduleSpace {
     /// Returns the number of test cases, which is one for each schedule and seed.
     #[must_use]
     pub fn case_count(&self) -> u64 {
-        if self.survival.is_some() {
-            return self.schedule_count() * u64::from(self.bounds.grids[0].runs_per_schedule);
+        if let Some(survival) = &self.survival {
+            return survival.cases_per_run() * u64::from(self.bounds.grids[0].runs_per_schedule);
         }
         self.blocks.iter().map(ScheduleBlock::case_count).fold(0, u64::saturating_add)
     }

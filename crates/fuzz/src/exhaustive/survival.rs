@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::base::topology::Topology;
 use crate::base::{BaseScenario, TIMEOUT_MAX};
 use crate::exhaustive::domains::FailureDomain;
+use crate::exhaustive::representatives::Representatives;
 use crate::exhaustive::splits::SplitSequences;
 use crate::exhaustive::{
     CASES_MAX, Equivalence, InvalidSearch, PartitionShape, PartitionUnit, ScheduleSpace,
@@ -32,12 +33,14 @@ const LATENCIES_PER_WRITE: u64 = 8;
 /// The number of a procedure's first test case. Retired generators gave the lower numbers to other
 /// test cases, so `--show` refuses them.
 const FIRST_PROCEDURE_CASE: u64 = 100_000;
+/// The same if equivalent nodes are tried once.
+const FIRST_CASE_WITH_REPRESENTATIVES: u64 = 200_000;
 
-/// The one-way and bridged cuts of a search.
+/// Whether a search tries the faults of equivalent shards once.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PartialCuts {
-    Distinct,
-    PerShard,
+pub(crate) enum EquivalentFaults {
+    Merged,
+    Kept,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -47,6 +50,8 @@ pub(crate) struct SurvivalSearch {
     pub(crate) cluster_wide_domains: Vec<FailureDomain>,
     /// The schedules. Domains with the same nodes share theirs.
     pub(crate) losses: Vec<SurvivalFault>,
+    /// The losses that stand for others.
+    representatives: Representatives,
     /// The number of the first test case.
     pub(crate) first_case: u64,
     pub(crate) has_all_partitions: bool,
@@ -130,7 +135,7 @@ impl ScheduleSpace {
         base: BaseScenario,
         plan: &Plan,
         bounds: SearchBounds,
-        cuts: PartialCuts,
+        equivalents: EquivalentFaults,
     ) -> Result<ScheduleSpace, InvalidSearch> {
         let topology = base.topology();
         let size = topology.nodes().len();
@@ -157,6 +162,7 @@ impl ScheduleSpace {
             domains,
             cluster_wide_domains,
             losses: Vec::new(),
+            representatives: Representatives::default(),
             first_case: if base.procedure.is_some() { FIRST_PROCEDURE_CASE } else { 0 },
             has_all_partitions: false,
             keyless_shards: keyless_shards(topology, plan),
@@ -185,7 +191,17 @@ impl ScheduleSpace {
 
         // The first counterexample is the one with the lowest number, so the rarer faults come last.
         survival.add_domain_losses(SurvivalFaultKind::Restart);
-        let classes = equivalence::node_classes(&base, plan, cuts == PartialCuts::Distinct);
+        let classes =
+            equivalence::node_classes(&base, plan, equivalents == EquivalentFaults::Merged);
+        if let Some(procedure) = base.procedure.as_ref().filter(|_| size > SMALL_CLUSTER_NODES_MAX)
+        {
+            let classes = equivalence::after_procedure(&classes, procedure.final_cluster(), plan);
+            survival.representatives =
+                Representatives::select(&mut survival.losses, topology, &classes);
+        }
+        if survival.merges_nodes() {
+            survival.first_case = FIRST_CASE_WITH_REPRESENTATIVES;
+        }
         survival.losses.extend(partial_cuts::distinct_cuts(&survival.domains, topology, &classes));
 
         // A client fetches the slot map, and then writes to one shard after another.
@@ -201,6 +217,7 @@ impl ScheduleSpace {
             blocks: Vec::new(),
             equivalence: Equivalence::None,
             survival: Some(survival),
+            parsed_setup: None,
         };
         if space.case_count() > CASES_MAX {
             return Err(InvalidSearch::TooManyCases);
@@ -226,14 +243,39 @@ impl SurvivalSearch {
         }
     }
 
-    /// Returns the loss in a test case. Every loss runs once before any gets its second seed.
-    pub(crate) fn loss(&self, seed: Seed) -> &SurvivalFault {
-        &self.losses[(seed.0.saturating_sub(self.first_case) % self.losses.len() as u64) as usize]
+    /// Returns true if some nodes are not tried, because equivalent ones are.
+    pub(crate) fn merges_nodes(&self) -> bool {
+        !self.representatives.losses.is_empty()
     }
 
-    /// Returns how often the loss in a test case has run before.
+    /// Returns the nodes whose test cases stand for those of a domain. They may be its own.
+    pub(crate) fn representative<'a>(&'a self, domain: &'a [NodeNo]) -> &'a [NodeNo] {
+        self.representatives.of_domain.get(domain).map_or(domain, Vec::as_slice)
+    }
+
+    /// Returns the number of test cases that each of `--runs` adds: one for every loss, followed by a
+    /// second one for each representative.
+    pub(super) fn cases_per_run(&self) -> u64 {
+        (self.losses.len() + self.representatives.losses.len()) as u64
+    }
+
+    /// Returns the run of a test case, and its position within that.
+    fn position(&self, seed: Seed) -> (u64, usize) {
+        let offset = seed.0.saturating_sub(self.first_case);
+        (offset / self.cases_per_run(), (offset % self.cases_per_run()) as usize)
+    }
+
+    /// Returns the loss in a test case. Every loss runs once before any gets its second seed.
+    pub(crate) fn loss(&self, seed: Seed) -> &SurvivalFault {
+        let (_, position) = self.position(seed);
+        let second_pass = position.checked_sub(self.losses.len());
+        &self.losses[second_pass.map_or(position, |index| self.representatives.losses[index])]
+    }
+
+    /// Returns the round of a test case. No loss runs twice in one round.
     pub(crate) fn round(&self, seed: Seed) -> u64 {
-        seed.0.saturating_sub(self.first_case) / self.losses.len() as u64
+        let (run, position) = self.position(seed);
+        if self.merges_nodes() { 2 * run + u64::from(position >= self.losses.len()) } else { run }
     }
 
     pub(crate) fn of_kind(&self, kind: SurvivalFaultKind) -> impl Iterator<Item = &SurvivalFault> {

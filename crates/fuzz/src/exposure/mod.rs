@@ -87,8 +87,9 @@ impl Campaign {
         let nodes = point.state.layout.affected_members(&loss.domain.nodes)?;
         let case =
             procedure.case(&survey.prefixes[point.prefix], point, Some((loss.fault, &nodes)));
-        let is_fault = |index, _: &str| index >= case.first_fault_line;
-        let named = loss.domain.rewrite_faults(&case.file, is_fault);
-        Some(named.unwrap_or(case.file))
+        let file = case.file(&procedure);
+        let first_fault_line = file.script.value.steps.len() - case.lines_from_fault;
+        let named = loss.domain.rewrite_faults(&file, |index, _| index >= first_fault_line);
+        Some(named.unwrap_or(file))
     }
 }

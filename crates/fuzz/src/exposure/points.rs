@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use crate::base::layout::{Layout, LayoutSnapshot};
+use crate::base::layout::{Layout, LayoutSnapshot, LayoutWatch};
 use crate::exhaustive::survival::SMALL_CLUSTER_NODES_MAX;
 use crate::exposure::procedure::Procedure;
 use crate::exposure::requests::{self, CliRequestInfo};
@@ -242,6 +242,7 @@ impl ScriptScanner<'_> {
         let mut sampler = PointSampler {
             roster: &plan.roster,
             layout: self.layout.clone(),
+            watch: LayoutWatch::default(),
             next_recheck: self.next_recheck,
             last_request: None,
             candidates: Vec::new(),
@@ -398,6 +399,7 @@ impl CandidatePoint {
 struct PointSampler<'a> {
     roster: &'a NodeDirectory,
     layout: Layout,
+    watch: LayoutWatch,
     next_recheck: Option<(Time, Span)>,
     /// The latest redis-cli, and the number of its requests.
     last_request: Option<(CliId, u32)>,
@@ -441,8 +443,9 @@ impl Sampler for PointSampler<'_> {
     }
 
     fn sample(&mut self, simulation: &mut Simulation, _: bool) -> ControlFlow<()> {
-        let layout = Layout::of(&simulation.world, self.roster);
-        if layout != self.layout {
+        if let Some(layout) = self.watch.poll(&simulation.world, self.roster)
+            && layout != self.layout
+        {
             self.layout = layout;
             self.add_candidate(&simulation.world, PointTrigger::Change);
         }

@@ -57,10 +57,28 @@ impl ScriptLoss {
 }
 
 pub(super) struct ScriptCase {
-    pub(super) file: ScenarioFile,
-    /// The position of the fault among the planned steps, and among the lines of the script.
+    /// The number of steps that run as written.
+    step_count: usize,
+    /// The scenario without these steps.
+    ending: ScenarioFile,
+    /// The position of the fault among the planned steps.
     pub(super) first_fault_step: usize,
-    pub(super) first_fault_line: usize,
+    /// The number of lines from the fault to the end.
+    pub(super) lines_from_fault: usize,
+}
+
+impl ScriptCase {
+    pub(super) fn plan(&self, procedure: &Procedure<'_>) -> Option<Plan> {
+        procedure.plan.with_other_ending(self.step_count, self.ending.clone())
+    }
+
+    pub(super) fn file(&self, procedure: &Procedure<'_>) -> ScenarioFile {
+        let steps = &procedure.plan.steps[..self.step_count];
+        let written = ScriptTable::from_iter(steps.iter().flat_map(PlannedStep::unrolled_lines));
+        let mut file = self.ending.clone();
+        file.script.value.steps.splice(0..0, written.steps);
+        file
+    }
 }
 
 impl<'a> Procedure<'a> {
@@ -117,12 +135,6 @@ impl<'a> Procedure<'a> {
         })
     }
 
-    fn lines_until(&self, prefix: &ScriptPrefix) -> Vec<String> {
-        let steps = &self.plan.steps[..prefix.step_count];
-        let lines = steps.iter().flat_map(PlannedStep::unrolled_lines);
-        lines.chain(prefix.launch_lines.iter().cloned()).collect()
-    }
-
     /// Returns the number of faults and operations up to and including a step.
     pub(super) fn operation_count_at(&self, step: usize) -> usize {
         let steps = &self.plan.steps[..=step];
@@ -141,9 +153,9 @@ impl<'a> Procedure<'a> {
     /// Returns the plan that ends at a stop.
     pub(super) fn plan_until(&self, prefix: &ScriptPrefix) -> Option<Plan> {
         // The loader rejects a script that ends with a delayed step, or leaves a workload unused.
-        let mut lines = self.lines_until(prefix);
+        let mut lines = prefix.launch_lines.clone();
         lines.extend(self.final_lines(prefix));
-        trial::load(&self.file_until(prefix, lines)).ok()
+        self.plan.with_other_ending(prefix.step_count, self.ending(prefix, lines))
     }
 
     /// Returns the scenario that injects a fault at a point, or only ends the script there.
@@ -153,7 +165,7 @@ impl<'a> Procedure<'a> {
         point: &InjectionPoint,
         fault: Option<(ScriptFault, &[NodeNo])>,
     ) -> ScriptCase {
-        let mut lines = self.lines_until(prefix);
+        let mut lines = prefix.launch_lines.clone();
         let mut first_fault_step = prefix.planned_steps();
         if point.delay > Span::ZERO {
             lines.push(self.line(&Step::wait(point.delay).into()));
@@ -178,19 +190,20 @@ impl<'a> Procedure<'a> {
         lines.push(self.line(&Step::wait(clients_end).into()));
         lines.extend(self.final_lines(prefix));
 
-        let mut file = self.file_until(prefix, lines);
-        extend_limit(&mut file, clients_end + self.quiet_period);
+        let mut ending = self.ending(prefix, lines);
+        extend_limit(&mut ending, clients_end + self.quiet_period);
         if matches!(fault, Some((ScriptFault::Kill, _))) {
-            for workload in &mut file.workload {
+            for workload in &mut ending.workload {
                 workload.value.counts_stopped_copies_as_lost = Some(Located::new(true));
             }
         }
-        ScriptCase { file, first_fault_step, first_fault_line }
+        let lines_from_fault = ending.script.value.steps.len() - first_fault_line;
+        ScriptCase { step_count: prefix.step_count, ending, first_fault_step, lines_from_fault }
     }
 
     /// Returns a scenario with these lines. It ends by starting the workloads that the script has not
     /// started before `prefix`, because the loader rejects a workload that never starts.
-    fn file_until(&self, prefix: &ScriptPrefix, mut lines: Vec<String>) -> ScenarioFile {
+    fn ending(&self, prefix: &ScriptPrefix, mut lines: Vec<String>) -> ScenarioFile {
         for workload in &self.plan.workloads {
             let name = &workload.settings.name;
             if self.is_running_at(prefix, name).is_none() {

@@ -18,7 +18,7 @@ use crate::exposure::procedure::{Procedure, ScriptLoss};
 use crate::trial::checkpoint::Checkpoint;
 use crate::trial::differences::DifferenceNames;
 use crate::trial::signature::Signature;
-use crate::trial::{self, ClientImpact, LoggedTrial, PhaseProgress};
+use crate::trial::{ClientImpact, LoggedTrial, PhaseProgress};
 use sim_core::{Seed, SharedSort, Time};
 use sim_engine::NodeNo;
 use sim_runner::cancellation;
@@ -310,9 +310,10 @@ fn violated_in_other_cases(
             count.is_some_and(|count| count.failed > 0) || (promise.is_implicit && case.is_down)
         };
         let is_fatal = |nodes: &[NodeNo]| {
+            let tried = survival.representative(nodes);
             stats.case_results.iter().any(|(&seed, case)| {
                 let other = survival.loss(Seed(seed));
-                other.kind == loss.fault.loss_kind() && other.nodes == nodes && has_failed(case)
+                other.kind == loss.fault.loss_kind() && other.nodes == tried && has_failed(case)
             })
         };
         let is_fatal_for_masters = loss.domain.unit == PartitionUnit::Node
@@ -371,7 +372,7 @@ fn run_case(
     fault: Option<(ScriptFault, &[NodeNo])>,
 ) -> InjectionResult {
     let case = procedure.case(prefix, point, fault);
-    let Ok(mut plan) = trial::load(&case.file) else {
+    let Some(mut plan) = case.plan(procedure) else {
         return InjectionResult { is_aborted: true, ..InjectionResult::default() };
     };
     procedure.campaign.allow_early_end(&mut plan);

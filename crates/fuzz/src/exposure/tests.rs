@@ -48,7 +48,7 @@ fn compare_forks(campaign: &Campaign, stride: usize) {
         let Some(nodes) = point.state.layout.affected_members(&loss.domain.nodes) else { continue };
         let stop = &survey.prefixes[point.prefix];
         let case = procedure.case(stop, point, Some((loss.fault, &nodes)));
-        let plan = trial::load(&case.file).unwrap();
+        let plan = trial::load(&case.file(&procedure)).unwrap();
 
         // Pause at each earlier point too, as the search does.
         let start = Checkpoint::start(&procedure.plan).unwrap();
@@ -60,7 +60,7 @@ fn compare_forks(campaign: &Campaign, stride: usize) {
             run = earlier.advance_run(&procedure.plan, run).unwrap();
         }
         assert_same(
-            &run.run_and_audit(&plan, case.first_fault_step),
+            &run.run_and_audit(&case.plan(&procedure).unwrap(), case.first_fault_step),
             &trial::run_case_with_audit(&plan),
         );
         compared += 1;

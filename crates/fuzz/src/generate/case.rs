@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::base::parsed_setup::ParsedSetup;
 use crate::base::promises::{ClientCooldown, is_availability_promise};
 use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
@@ -37,10 +38,17 @@ pub(crate) struct TestCase {
     pub(crate) scope: PromiseScope,
     /// Whether paths are written in their shortest form.
     pub(super) uses_short_paths: bool,
+    /// The setup, if another test case with the same nodes has parsed it.
+    pub(super) parsed_setup: Option<Arc<ParsedSetup>>,
 }
 
 impl TestCase {
     pub(crate) fn plan(&self) -> Result<Plan, Box<Rejected>> {
+        if let Some(setup) = &self.parsed_setup
+            && let Some(plan) = setup.plan_with(self.with_settings(self.settings.clone()).ending())
+        {
+            return Ok(plan);
+        }
         if self.script.is_some() {
             // The user's steps may have placeholders and `repeat` blocks, which only exist as text.
             return trial::load(&self.with_settings(self.settings.clone()).into_file());
@@ -59,13 +67,22 @@ impl TestCase {
             script: self.script.clone(),
             scope: self.scope.clone(),
             uses_short_paths: self.uses_short_paths,
+            parsed_setup: None,
         }
     }
 
     /// Returns the scenario to print or save. If the test case is invalid, the error is reported
     /// when the scenario is loaded.
     pub(crate) fn into_file(self) -> ScenarioFile {
-        let TestCase { mut settings, steps, script, scope, uses_short_paths } = self;
+        let setup = self.script.as_deref().map(UserScript::setup).unwrap_or_default();
+        let mut file = self.ending();
+        file.script.value.steps.splice(0..0, setup);
+        file
+    }
+
+    /// Returns the scenario without the setup steps.
+    fn ending(self) -> ScenarioFile {
+        let TestCase { mut settings, steps, script, scope, uses_short_paths, .. } = self;
         let Some(Plan { roster: directory, .. }) = trial::load_nodes(&settings) else {
             return settings;
         };
@@ -98,7 +115,6 @@ impl TestCase {
                 0..0,
                 script.entries(|line| line.is_always_promise() && scope.includes(line)),
             );
-            steps.splice(0..0, script.setup());
         }
         settings.script.value.steps = steps;
         settings
@@ -274,7 +290,7 @@ impl BaseScenario {
         add_defects(&mut settings, profile);
         add_rules(&mut settings, profile);
 
-        TestCase { settings, steps, script, scope, uses_short_paths: false }
+        TestCase { settings, steps, script, scope, uses_short_paths: false, parsed_setup: None }
     }
 
     /// Makes the scenario's time limit cover a schedule that is over at `end`.

@@ -1,7 +1,11 @@
 //! Turns the schedules of an exhaustive search into test cases.
 
+use std::sync::Arc;
+
+use crate::base::parsed_setup::ParsedSetup;
+use crate::base::script::UserScript;
 use crate::base::{BaseScenario, InvalidBaseScenario};
-use crate::exhaustive::survival::PartialCuts;
+use crate::exhaustive::survival::{EquivalentFaults, SurvivalSearch};
 use crate::exhaustive::{InvalidSearch, ScheduleSpace, SearchBounds};
 use crate::generate::{NODE_TIMEOUT_DIRECTIVE, TestCase, settings};
 use crate::profile::Profile;
@@ -23,21 +27,38 @@ impl ScheduleSpace {
         if let Some(procedure) = &base.procedure {
             procedure.update_configs(&mut plan);
         }
-        if !bounds.survival_units.is_empty() {
-            let cuts =
-                if profile.prunes_search { PartialCuts::Distinct } else { PartialCuts::PerShard };
-            return ScheduleSpace::of_domains(base, &plan, bounds, cuts);
+        let setup = base.script.as_deref().map(UserScript::setup).unwrap_or_default();
+        let mut space = if bounds.survival_units.is_empty() {
+            ScheduleSpace::enumerate(base, &plan, bounds)?
+        } else {
+            let faults = if profile.prunes_search {
+                EquivalentFaults::Merged
+            } else {
+                EquivalentFaults::Kept
+            };
+            ScheduleSpace::of_domains(base, &plan, bounds, faults)?
+        };
+        if !setup.is_empty() {
+            let file = faultless.into_file();
+            let later_entries = file.script.value.steps.len() - setup.len();
+            space.parsed_setup = ParsedSetup::new(&file, later_entries).map(Arc::new);
         }
-        ScheduleSpace::enumerate(base, &plan, bounds)
+        Ok(space)
     }
 
     /// Returns the test case with the number `seed`.
     pub(crate) fn case(&self, seed: Seed, profile: &Profile) -> TestCase {
-        let Some(survival) = &self.survival else {
+        let mut case = if let Some(survival) = &self.survival {
+            self.case_of_loss(survival, seed, profile)
+        } else {
             let (steps, end) = self.schedule(seed.0);
-            return self.base().test_case(profile, seed, steps, end);
+            self.base().test_case(profile, seed, steps, end)
         };
+        case.parsed_setup.clone_from(&self.parsed_setup);
+        case
+    }
 
+    fn case_of_loss(&self, survival: &SurvivalSearch, seed: Seed, profile: &Profile) -> TestCase {
         let loss = survival.loss(seed);
         let is_partial = loss.kind.partial_shape().is_some();
         let is_data_only = !survival.counts_outage(loss);

@@ -302,7 +302,7 @@ impl MemberHistory {
     }
 
     /// Checks for a master that has restarted at any time, and has no replica whose full resync would
-    /// show a loss. This is for a promise, which only fails long after the loss.
+    /// show a loss. A promise is checked at the end of a run, so the restart may be long past.
     pub(super) fn check_earlier_restarts(&self, cluster: &mut DetectorContext) {
         for owner in cluster.slot_owners() {
             let Some(id) = cluster.view.node(owner).id() else { continue };

@@ -9,6 +9,8 @@
 //! forgotten node rejoins immediately. The other nodes then keep removing it until the blacklist
 //! entry expires (§2.9).
 
+use fixedbitset::FixedBitSet;
+
 use crate::bus::handshake::handshake_timeout;
 use crate::bus::{Bus, BusCtx, BusLine, later};
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId};
@@ -30,6 +32,8 @@ const NO_LINK: u32 = u32::MAX;
 pub(crate) struct InboundLinks {
     /// The ID of each peer's most recent inbound link if it is still open, and otherwise `NO_LINK`.
     links: Vec<u32>,
+    /// The peers that have a link. The cron reads this for each dead peer, so it has to be small.
+    linked_peers: FixedBitSet,
     /// The time at which each peer's link was lost or MEET was last sent to it.
     missing_since: Vec<Millis>,
     /// No MEET is due before this time, so the cron need not scan the peers.
@@ -41,6 +45,7 @@ impl InboundLinks {
         if self.links.len() <= ix.index() {
             self.links.resize(ix.index() + 1, NO_LINK);
             self.missing_since.resize(ix.index() + 1, Millis::NEVER);
+            self.linked_peers.grow(ix.index() + 1);
         }
     }
 
@@ -51,7 +56,7 @@ impl InboundLinks {
 
     #[inline]
     pub(super) fn has_link(&self, ix: PeerIx) -> bool {
-        self.link(ix).is_some()
+        self.linked_peers.contains(ix.index())
     }
 
     /// Records a MEET, which gives the peer another handshake timeout to connect back.
@@ -64,7 +69,10 @@ impl InboundLinks {
     pub(super) fn bind(&mut self, ix: PeerIx, link: LinkId) -> Option<LinkId> {
         self.ensure_capacity(ix);
         let previous = self.link(ix);
-        self.links[ix.index()] = link.0;
+        if previous != Some(link) {
+            self.links[ix.index()] = link.0;
+            self.linked_peers.set(ix.index(), link.0 != NO_LINK);
+        }
         previous
     }
 
@@ -77,16 +85,14 @@ impl InboundLinks {
 
     /// Returns the peer that a link is bound to.
     pub(super) fn peer_of(&self, link: LinkId) -> Option<PeerIx> {
-        self.links.iter().position(|&other| other == link.0).map(PeerIx::nth)
+        link.position_in(&self.links).map(PeerIx::nth)
     }
 
     /// Records the loss of an inbound link.
     pub(super) fn record_loss(&mut self, link: LinkId, now: Millis) {
-        for (bound, since) in self.links.iter_mut().zip(&mut self.missing_since) {
-            if *bound == link.0 {
-                *bound = NO_LINK;
-                *since = now;
-            }
+        while let Some(ix) = self.peer_of(link) {
+            self.bind(ix, LinkId(NO_LINK));
+            self.missing_since[ix.index()] = now;
         }
     }
 
@@ -160,40 +166,55 @@ impl Bus {
         }
     }
 
-    /// Sends another MEET to each peer that has not connected back within the handshake timeout,
-    /// and schedules the next scan.
+    /// Sends another MEET to each peer that has not connected back within the handshake timeout.
     fn scan_inbound_links(&mut self, ctx: &mut BusCtx<'_>) {
         let now = ctx.now.millis();
-        let timeout = handshake_timeout(ctx.config);
-        let ignored_flags = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE | Flags::MEET;
-        self.inbound_links.next_scan = now + SCAN_INTERVAL;
+        for peer in self.peers_to_meet_again(now, handshake_timeout(ctx.config)) {
+            let Some(outbound) = self.table.link(peer) else { continue };
+            self.inbound_links.note_meet(peer, now);
+            self.table.set_flags(peer, Flags::MEET);
+            self.log(ctx, BusLine::MeetingRepeated { node: self.id_of(ctx.ids, peer) });
+            self.send_heartbeat(ctx, outbound, Some(peer), MessageType::Meet);
+        }
+    }
 
-        let mut peers = std::mem::take(&mut ctx.out.cron_scratch);
-        self.table.collect(&mut peers, |peer| {
-            !self.table.flags(peer).any(ignored_flags | Flags::PFAIL | Flags::FAIL)
-                & !self.inbound_links.has_link(peer)
-        });
+    /// Returns the connected peers that have had no inbound link for longer than `timeout`, in table
+    /// order. Also schedules the next scan.
+    fn peers_to_meet_again(&mut self, now: Millis, timeout: Millis) -> Vec<PeerIx> {
+        let ignored_flags = Flags::MYSELF
+            | Flags::NOADDR
+            | Flags::HANDSHAKE
+            | Flags::MEET
+            | Flags::PFAIL
+            | Flags::FAIL;
+        let mut next_scan = now + SCAN_INTERVAL;
+        let mut overdue = Vec::new();
 
-        for &peer in &peers {
-            // Scan again no later than when the missing link times out.
+        for peer in (0..self.table.capacity()).map(PeerIx::nth) {
+            if self.inbound_links.has_link(peer) || self.table.flags(peer).any(ignored_flags) {
+                continue;
+            }
+
+            // A peer that cannot be sent a MEET only affects the time of the next scan.
+            let is_connected = self.table.link(peer).is_some();
+            if (!is_connected && next_scan <= now) || !self.table.contains(peer) {
+                continue;
+            }
+
             let missing_since = self
                 .inbound_links
                 .missing_since(peer)
                 .unwrap_or_else(|| self.table.history(peer).ctime);
-            self.inbound_links.next_scan =
-                self.inbound_links.next_scan.min(missing_since + timeout);
-
-            if now - missing_since > timeout
-                && self.may_repeat_meet(peer)
-                && let Some(outbound) = self.table.link(peer)
-            {
-                self.inbound_links.note_meet(peer, now);
-                self.table.set_flags(peer, Flags::MEET);
-                self.log(ctx, BusLine::MeetingRepeated { node: self.id_of(ctx.ids, peer) });
-                self.send_heartbeat(ctx, outbound, Some(peer), MessageType::Meet);
+            next_scan = next_scan.min(missing_since + timeout);
+            if now - missing_since > timeout && is_connected && self.may_repeat_meet(peer) {
+                overdue.push(peer);
             }
         }
-        ctx.out.cron_scratch = peers;
+
+        // If a peer is overdue, the next run scans again even if the clock is set back.
+        self.inbound_links.next_scan = if next_scan <= now { Millis::NEVER } else { next_scan };
+        self.table.sort_in_order(&mut overdue);
+        overdue
     }
 }
 

@@ -19,22 +19,15 @@ impl Bus {
 
     /// Starts connecting to every node that has no outbound link (§3.1).
     pub(super) fn connect_missing(&mut self, ctx: &mut BusCtx<'_>) {
-        if self.table.counts().unlinked == 0 {
-            return;
-        }
-
         // The list is borrowed from the outbox, so that the cron does not allocate.
         let mut unlinked = std::mem::take(&mut ctx.out.cron_scratch);
         self.table.collect_unlinked(&mut unlinked);
 
-        let mut budget = later::connection_budget(self, ctx.config.node_timeout);
+        let mut throttle = later::ReconnectThrottle::of(self, ctx);
         for &peer in &unlinked {
-            // As in Valkey, an overdrawn budget throttles none of the remaining peers.
-            if budget == 0 && later::postpones_reconnection(self, ctx, peer) {
-                continue;
+            if throttle.admits(self.table.link_ctime(peer), self.inbound_links.has_link(peer)) {
+                self.connect(ctx, peer);
             }
-            self.connect(ctx, peer);
-            budget -= 1;
         }
         ctx.out.cron_scratch = unlinked;
     }

@@ -140,7 +140,7 @@ impl Listing {
         }
         out.push(' ');
         push_number(out, self.displayed_epoch(node.ix).0);
-        let is_connected = state.has_link || node.ix == self.myself;
+        let is_connected = self.table.has_link(node.ix) || node.ix == self.myself;
         out.push_str(if is_connected { " connected" } else { " disconnected" });
 
         for (first, last) in index.slot_ranges_of(node.ix) {

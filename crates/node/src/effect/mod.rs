@@ -120,6 +120,11 @@ pub enum Effect {
         /// The node to connect to. The connection goes to its bus port.
         to: Endpoint,
     },
+    /// Dial some of the [parked](crate::Node::try_park_peers) peers.
+    Redial {
+        parked: u16,
+        attempts: u16,
+    },
     /// Queue a packet on a bus link.
     Send(LinkId, Box<Packet>),
     /// Queue the same packet on several bus links. It is stored only once.

@@ -117,6 +117,7 @@ impl Lab {
                 Effect::ScheduleBootStep(_) => self.queue.push_back(Delivery::Boot(node)),
                 Effect::Listen => self.listening[node] = true,
                 Effect::Connect { link, peer, to } => self.dial(node, link, Some(peer), to),
+                Effect::Redial { .. } => unreachable!("the harness parks no peers"),
                 Effect::ReplConnect { link, to } => self.dial(node, link, None, to),
                 Effect::ReplSend(link, message) => self.post_replication(node, link, message),
                 Effect::ReplClose(link) => self.close(node, link),

@@ -8,6 +8,7 @@ pub(crate) mod dataset;
 mod idle_cron;
 mod listen;
 pub(crate) mod memory;
+mod parked_peers;
 mod refused_links;
 pub(crate) mod server;
 mod shutdown;

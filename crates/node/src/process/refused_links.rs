@@ -11,10 +11,7 @@ impl Node {
     /// the caller must deliver [`Input::LinkLost`](crate::effect::Input::LinkLost).
     #[inline(always)]
     pub fn try_drop_refused_link(&mut self, peer: PeerIx, ctx: &mut Ctx<'_>) -> bool {
-        if self.process.stage != BootStage::Running || self.is_loading() {
-            return false;
-        }
-        if self.has_work_before_sleep() || self.is_log_enabled(ctx, Level::Verbose) {
+        if !self.has_no_work_on_refusal() || self.is_log_enabled(ctx, Level::Verbose) {
             return false;
         }
         if ctx.out.wants_views && !self.is_state_published(ctx) {
@@ -28,6 +25,13 @@ impl Node {
             assert!(ctx.out.effects.is_empty(), "a refusal has skipped the work of beforeSleep");
         }
         true
+    }
+
+    #[inline(always)]
+    pub(super) fn has_no_work_on_refusal(&self) -> bool {
+        self.process.stage == BootStage::Running
+            && !self.is_loading()
+            && !self.has_work_before_sleep()
     }
 
     /// Returns false if repeating the last `end_iteration` would do nothing, even at a later time.

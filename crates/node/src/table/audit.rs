@@ -28,7 +28,7 @@ impl Table {
             self.audit_peer(ix);
             counts.replace(
                 PeerCounts::default(),
-                PeerCounts::for_peer(self.flags(ix), self.link(ix).is_some()),
+                PeerCounts::for_peer(self.flags(ix), self.has_ordinary_link(ix)),
             );
             replicas += self.replicas(ix).len();
             if self.peer(ix).slot_count > 0 {
@@ -53,7 +53,7 @@ impl Table {
     fn audit_peer(&self, ix: PeerIx) {
         assert!(self.contains(ix), "a node cannot be found by its ID");
 
-        let unlinked = PeerCounts::for_peer(self.flags(ix), self.link(ix).is_some()).unlinked;
+        let unlinked = PeerCounts::for_peer(self.flags(ix), self.has_ordinary_link(ix)).unlinked;
         let marks = self.marks[ix.index()];
         assert_eq!(marks.has(HAS_SLOTS), self.peer(ix).slot_count > 0, "stale HAS_SLOTS bit");
         assert_eq!(marks.has(NEEDS_LINK), unlinked == 1, "stale need of a link");

@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use crate::table::marks::{HAS_SLOTS, IN_BASELINE, NEEDS_LINK, PING_PENDING, REPORTED};
+use crate::table::marks::{
+    AWAITS_TIMEOUT, HAS_SLOTS, IN_BASELINE, NEEDS_LINK, PARKED, PING_PENDING, REPORTED,
+};
 use crate::table::reports::FailReport;
 use crate::table::{PeerIx, Table, whole_seconds};
 use crate::wire::flags::Flags;
@@ -94,6 +96,10 @@ impl Table {
     /// Sets or clears the outbound link to a node.
     #[inline(always)]
     pub fn set_link(&mut self, ix: PeerIx, link: Option<LinkId>) {
+        if self.marks[ix.index()].has(PARKED) {
+            self.unpark(ix);
+        }
+
         let flags = self.flags(ix);
         let needs_link = link.is_none() && !flags.any(NO_CONNECT_FLAGS);
         let marks = &mut self.marks[ix.index()];
@@ -102,9 +108,14 @@ impl Table {
         marks.set(NEEDS_LINK, needs_link);
         marks.set(IN_BASELINE, false);
 
-        let is_eligible = is_eligible(flags, link.is_some() | marks.has(HAS_SLOTS));
-        self.hot_state.set_eligible(ix, is_eligible);
+        self.refresh_eligible(ix, link.is_some());
         self.peers[ix.index()].set_link(link);
+    }
+
+    #[inline(always)]
+    pub(super) fn refresh_eligible(&mut self, ix: PeerIx, has_link: bool) {
+        let has_slots = self.marks[ix.index()].has(HAS_SLOTS);
+        self.hot_state.set_eligible(ix, is_eligible(self.flags(ix), has_link | has_slots));
     }
 
     /// Initialises a node's link and last pong time to their steady-state values.
@@ -122,13 +133,18 @@ impl Table {
     pub(super) fn store_flags(&mut self, ix: PeerIx, flags: Flags) {
         let has_initial_flags = !self.shares_names || self.names.initial_flags(ix) == Some(flags);
         self.hot_state.set_flags(ix, flags, has_initial_flags);
-        let needs_link = self.link(ix).is_none() && !flags.any(NO_CONNECT_FLAGS);
-        self.marks[ix.index()].set(NEEDS_LINK, needs_link);
+        let needs_link = !self.has_ordinary_link(ix) && !flags.any(NO_CONNECT_FLAGS);
+        let marks = &mut self.marks[ix.index()];
+        marks.set(NEEDS_LINK, needs_link);
+        marks.set(AWAITS_TIMEOUT, false);
+        if marks.has(PARKED) && !needs_link {
+            self.parked.invalidate();
+        }
     }
 
     fn change_flags(&mut self, ix: PeerIx, flags: Flags) {
         let before = self.flags(ix);
-        let linked = self.link(ix).is_some();
+        let linked = self.has_ordinary_link(ix);
         self.store_flags(ix, flags);
         self.counts
             .replace(PeerCounts::for_peer(before, linked), PeerCounts::for_peer(flags, linked));
@@ -177,7 +193,7 @@ impl Table {
         self.ping_secs[ix.index()] = whole_seconds(time);
         let marks = &mut self.marks[ix.index()];
         marks.set(PING_PENDING, !time.is_never());
-        marks.set(IN_BASELINE, false);
+        marks.set(IN_BASELINE | AWAITS_TIMEOUT, false);
         self.refresh_healthy(ix);
     }
 

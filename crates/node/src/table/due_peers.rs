@@ -1,6 +1,5 @@
 //! Finds the peers that the cron has to check, without scanning every record (§7.4).
 
-use crate::table::marks::NEEDS_LINK;
 use crate::table::{PeerIx, Table, whole_seconds};
 use sim_core::Millis;
 
@@ -48,16 +47,22 @@ impl Table {
     /// Collects the nodes that need an outbound link, in iteration order (§3.1).
     #[inline]
     pub(crate) fn collect_unlinked(&self, unlinked: &mut Vec<PeerIx>) {
-        self.collect(unlinked, |ix| self.marks[ix.index()].has(NEEDS_LINK));
+        self.collect(unlinked, |ix| self.needs_link(ix));
         self.prefetch(unlinked);
     }
 
-    /// Collects all slow-path peers and every peer that may not have replied since `cutoff`. The
-    /// result is in iteration order. Slow-path peers are those that cannot be checked in bulk.
+    /// Collects the slow-path peers and every peer that may not have replied since `pong_cutoff`, in
+    /// iteration order. Parked peers may be left out unless their ping is from before `ping_cutoff`.
     #[inline]
-    pub(crate) fn collect_silent_peers(&mut self, cutoff: Millis, silent: &mut Vec<PeerIx>) {
-        let cutoff_secs = whole_seconds(cutoff);
-        let has_many_slow = self.hot_state.slow_peers().len() > (self.len() / 16).max(16);
+    pub(crate) fn collect_silent_peers(
+        &mut self,
+        pong_cutoff: Millis,
+        ping_cutoff: Millis,
+        silent: &mut Vec<PeerIx>,
+    ) {
+        let cutoff_secs = whole_seconds(pong_cutoff);
+        let many = (self.len() / 16).max(16) + self.parked.len();
+        let has_many_slow = self.hot_state.slow_peers().len() > many;
         if self.hot_state.all_replied_after(cutoff_secs) && !has_many_slow {
             // Every fast-path peer has replied, which leaves only the slow-path peers.
             silent.clear();
@@ -66,15 +71,24 @@ impl Table {
             // Scan in iteration order, so that the result needs no sorting.
             let max_offset = self.hot_state.max_offset(cutoff_secs);
             self.collect(silent, |ix| self.hot_state.is_silent(ix, max_offset));
+            self.remove_waiting_peers(ping_cutoff, silent);
             self.prefetch(silent);
             return;
         } else {
             self.hot_state.collect_silent_peers(cutoff_secs, silent);
         }
 
-        if silent.len() > 1 {
-            silent.sort_unstable_by_key(|&ix| self.order.rank(ix));
+        if self.parked.len() > 0 {
+            self.remove_waiting_peers(ping_cutoff, silent);
+            self.prefetch(silent);
         }
+        if silent.len() > 1 {
+            self.sort_in_order(silent);
+        }
+    }
+
+    pub(crate) fn sort_in_order(&self, peers: &mut [PeerIx]) {
+        peers.sort_unstable_by_key(|&ix| self.rank(ix));
     }
 
     /// Inserts `peer` into a list that is in iteration order, unless it is already listed or is no

@@ -17,6 +17,12 @@ pub(super) const PING_PENDING: u8 = 1 << 2;
 pub(super) const REPORTED: u8 = 1 << 3;
 /// The record has not changed since the baseline of the table's snapshots was taken.
 pub(super) const IN_BASELINE: u8 = 1 << 4;
+/// The peer is [parked](super::parked). It counts as unlinked, although its record has a link ID.
+pub(super) const PARKED: u8 = 1 << 5;
+/// The peer is parked, and a connection attempt is in flight.
+pub(super) const DIALLING: u8 = 1 << 6;
+/// The peer is parked, and the cron need not check it until its ping times out.
+pub(super) const AWAITS_TIMEOUT: u8 = 1 << 7;
 
 impl PeerMarks {
     /// Returns a bitmask of the entries without `mark`. `group` has at most [`MARKS_PER_VECTOR`] entries.
@@ -32,6 +38,11 @@ impl PeerMarks {
     #[inline]
     pub(super) const fn has(self, mark: u8) -> bool {
         self.0 & mark != 0
+    }
+
+    #[inline]
+    pub(super) const fn has_all(self, marks: u8) -> bool {
+        self.0 & marks == marks
     }
 
     #[inline]

@@ -121,7 +121,7 @@ impl Table {
     /// Removes a node from the table. The caller must clear any references to it (§2.5).
     pub(crate) fn remove(&mut self, ix: PeerIx) {
         debug_assert!(self.contains(ix), "the node was already removed");
-        let counts = PeerCounts::for_peer(self.flags(ix), self.link(ix).is_some());
+        let counts = PeerCounts::for_peer(self.flags(ix), self.has_ordinary_link(ix));
         self.counts.replace(counts, PeerCounts::default());
         if self.peer(ix).slot_count > 0 {
             self.owners.remove(self.flags(ix));

@@ -34,6 +34,7 @@ mod hot_state;
 mod marks;
 mod members;
 mod order;
+pub(crate) mod parked;
 pub(crate) mod peer;
 mod peer_bits;
 mod peer_map;
@@ -50,7 +51,7 @@ mod suspects;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
-use crate::table::marks::{IN_BASELINE, PING_PENDING, PeerMarks};
+use crate::table::marks::{DIALLING, IN_BASELINE, NEEDS_LINK, PARKED, PING_PENDING, PeerMarks};
 use crate::table::reports::FailureReports;
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
@@ -87,6 +88,7 @@ pub struct Table {
     marks: Vec<PeerMarks>,
     /// The time of each pending ping in whole seconds, as gossip needs it.
     ping_secs: Vec<u32>,
+    parked: parked::ParkedPeers,
     suspects: suspects::SuspectCache,
     baseline: snapshot::Baseline,
     /// The share of `topology` that is due to PFAIL and FAIL flags alone.
@@ -137,6 +139,7 @@ impl Table {
             reports: FailureReports::default(),
             marks: Vec::new(),
             ping_secs: Vec::new(),
+            parked: parked::ParkedPeers::default(),
             suspects: suspects::SuspectCache::default(),
             baseline: snapshot::Baseline::default(),
             failure_changes: 0,
@@ -229,6 +232,7 @@ impl Table {
         self.shares_names = false;
         self.node_entries.take();
         self.suspects.clear();
+        self.parked.invalidate();
         Arc::make_mut(&mut self.names)
     }
 
@@ -261,7 +265,30 @@ impl Table {
     #[must_use]
     #[inline]
     pub fn link(&self, ix: PeerIx) -> Option<LinkId> {
-        self.peer(ix).link()
+        let marks = self.marks[ix.index()];
+        if marks.has(PARKED) && !marks.has(DIALLING) { None } else { self.peer(ix).link() }
+    }
+
+    /// Returns true if a node has a link and is not parked.
+    #[inline]
+    fn has_ordinary_link(&self, ix: PeerIx) -> bool {
+        !self.marks[ix.index()].has(PARKED) && self.peer(ix).link().is_some()
+    }
+
+    #[inline]
+    pub(crate) fn needs_link(&self, ix: PeerIx) -> bool {
+        self.marks[ix.index()].has(NEEDS_LINK)
+    }
+
+    /// Returns the creation time of the outbound link. Without a link, it is that of the last one,
+    /// unless the node is parked.
+    #[inline]
+    pub(crate) fn link_ctime(&self, ix: PeerIx) -> Millis {
+        if self.marks[ix.index()].has(DIALLING) {
+            self.parked.dialled_at()
+        } else {
+            self.peer(ix).link_ctime
+        }
     }
 
     /// Returns the time of the pending ping, or `Millis::NEVER` if there is none.

@@ -19,7 +19,7 @@ pub struct Peer {
     /// The time of the last packet from the node, on any link (§5.1.4).
     pub(crate) data_received: Millis,
     /// The creation time of the outbound link.
-    pub(crate) link_ctime: Millis,
+    pub(super) link_ctime: Millis,
     pub config_epoch: Epoch,
     /// The replication offset in the node's latest packet.
     pub(crate) repl_offset: u64,

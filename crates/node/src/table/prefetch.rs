@@ -32,6 +32,14 @@ impl Table {
         self.capacity() >= LARGE_TABLE
     }
 
+    /// Prefetches the marks, flags and bits of all peers.
+    #[inline]
+    pub(super) fn prefetch_peer_states(&self) {
+        prefetch_slice(&self.marks);
+        prefetch_slice(self.hot_state.all_flags());
+        prefetch_slice(self.hot_state.sampling_arrays().0);
+    }
+
     /// Prefetches the state that `myself` needs to send a heartbeat to `peer`.
     #[inline(never)]
     pub(crate) fn prefetch_heartbeat(&self, myself: PeerIx, peer: PeerIx) {
@@ -53,7 +61,7 @@ impl Table {
 }
 
 #[inline]
-fn prefetch_slice<T: Copy>(values: &[T]) {
+pub(super) fn prefetch_slice<T: Copy>(values: &[T]) {
     for line in values.chunks_exact(CACHE_LINE / size_of::<T>()) {
         prefetch(&line[0]);
     }

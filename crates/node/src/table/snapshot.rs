@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::table::hot_state::HotSnapshot;
 use crate::table::marks::{IN_BASELINE, MARKS_PER_VECTOR, PeerMarks};
-use crate::table::{Peer, PeerIx, Table, pong_time};
+use crate::table::{PeerIx, Table, pong_time};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use sim_core::Millis;
@@ -16,27 +16,28 @@ use sim_core::Millis;
 /// With fewer modified records, a new baseline saves too little.
 const MIN_REBASE_RECORDS: usize = 8;
 
-/// The listed fields of a [`Peer`].
+/// The listed fields of a [`Peer`](super::Peer).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PeerSnapshot {
     pub(crate) ping_sent: Millis,
     direct_pong_time: Millis,
     pub(crate) epoch: Epoch,
     pub(crate) master: Option<PeerIx>,
-    pub(crate) has_link: bool,
+    has_link: bool,
     ix: PeerIx,
 }
 
 impl PeerSnapshot {
     #[inline]
-    fn new(index: usize, peer: &Peer) -> PeerSnapshot {
+    fn new(table: &Table, ix: PeerIx) -> PeerSnapshot {
+        let peer = table.peer(ix);
         PeerSnapshot {
             ping_sent: peer.ping_sent,
             direct_pong_time: peer.direct_pong_time,
             epoch: peer.config_epoch,
             master: peer.replica_of(),
-            has_link: peer.link().is_some(),
-            ix: PeerIx(index as u16),
+            has_link: table.has_ordinary_link(ix),
+            ix,
         }
     }
 }
@@ -55,6 +56,8 @@ pub(crate) struct TableSnapshot {
     baseline: Arc<Vec<PeerSnapshot>>,
     /// The states that override the baseline, sorted by index.
     modified: Vec<PeerSnapshot>,
+    /// The parked peers that have a link, sorted by index.
+    dialling: Vec<PeerIx>,
     hot: HotSnapshot,
 }
 
@@ -68,6 +71,10 @@ impl TableSnapshot {
             Ok(position) => &self.modified[position],
             Err(_) => &self.baseline[ix.index()],
         }
+    }
+
+    pub(crate) fn has_link(&self, ix: PeerIx) -> bool {
+        self.state(ix).has_link || self.dialling.binary_search(&ix).is_ok()
     }
 
     pub(crate) fn flags(&self, ix: PeerIx) -> Flags {
@@ -86,12 +93,17 @@ impl Table {
             let mut mask = PeerMarks::mask_without(marks, IN_BASELINE);
             while mask != 0 {
                 let index = group * MARKS_PER_VECTOR + mask.trailing_zeros() as usize;
-                modified.push(PeerSnapshot::new(index, &self.peers[index]));
+                modified.push(PeerSnapshot::new(self, PeerIx(index as u16)));
                 mask &= mask - 1;
             }
         }
         let baseline = Arc::clone(&self.baseline.states);
-        TableSnapshot { baseline, modified, hot: self.hot_state.snapshot() }
+        TableSnapshot {
+            baseline,
+            modified,
+            dialling: self.dialling_peers(),
+            hot: self.hot_state.snapshot(),
+        }
     }
 
     /// Takes a snapshot for a save. Replaces the baseline once saves have copied a quarter as many
@@ -121,7 +133,7 @@ impl Table {
     /// Asserts that no listed field of a record has changed without clearing its mark.
     pub(super) fn audit_baseline(&self, ix: PeerIx) {
         if self.marks[ix.index()].has(IN_BASELINE) {
-            let current = PeerSnapshot::new(ix.index(), self.peer(ix));
+            let current = PeerSnapshot::new(self, ix);
             assert_eq!(self.baseline.states[ix.index()], current, "stale baseline");
         }
     }
@@ -147,7 +159,7 @@ mod tests {
 
         for (snapshot, table) in &saved {
             for &ix in table.order() {
-                assert_eq!(*snapshot.state(ix), PeerSnapshot::new(ix.index(), table.peer(ix)));
+                assert_eq!(*snapshot.state(ix), PeerSnapshot::new(table, ix));
                 assert_eq!(snapshot.flags(ix), table.flags(ix));
                 assert_eq!(snapshot.pong_received(ix), table.pong_received(ix));
             }

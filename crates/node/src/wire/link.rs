@@ -38,6 +38,17 @@ impl LinkId {
         if self.is_initiator() { (opener, acceptor) } else { (acceptor, opener) }
     }
 
+    /// Returns the first position of this link in a long list of link numbers.
+    #[must_use]
+    pub fn position_in(self, numbers: &[u32]) -> Option<usize> {
+        const CHUNK_LEN: usize = 64;
+
+        // `contains` is vectorised, and `position` is not.
+        let start =
+            CHUNK_LEN * numbers.chunks(CHUNK_LEN).position(|group| group.contains(&self.0))?;
+        Some(start + numbers[start..].iter().position(|&other| other == self.0)?)
+    }
+
     /// Returns the opposite end of the connection.
     #[must_use]
     pub const fn other(self) -> LinkId {

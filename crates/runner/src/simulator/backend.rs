@@ -47,6 +47,7 @@ impl<'a> Backend<'a> for Runner<'a> {
         self.sink.hooks().identify_nodes(&|node| WorldView(&self.simulation.world).id(node));
         match event {
             ScriptEvent::StepReached(index) => {
+                self.review_parking_at_step(index);
                 self.allow_early_exit(index);
                 self.logs.borrow_mut().set_current_step(index);
                 self.update_log_subscription(self.script.timers.awaits_processes());
@@ -58,6 +59,9 @@ impl<'a> Backend<'a> for Runner<'a> {
             }
             ScriptEvent::Completed(step) => self.track_recent_fault(step),
             ScriptEvent::StepEnded => {
+                if let Some(log) = &self.failure_log {
+                    log.borrow_mut().step_starts.extend(self.script.current_step);
+                }
                 self.script
                     .review_differences(self.plan, self.simulation.world.known_differences());
                 self.check_limits()?;

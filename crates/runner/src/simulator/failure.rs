@@ -1,21 +1,22 @@
-//! Replays a failed run to examine its failed assertion, so that other runs record nothing for this.
+//! Examines the assertion that has ended a run, and continues the run to see if waiting would help.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use crate::halt::Halt;
 use crate::interpreter::{Backend, ClusterView, WatchedCondition};
 use crate::options::Options;
-use crate::record::{Ending, Silence};
-use crate::simulator::Runner;
+use crate::record::{Ending, Silence, Sink, Summary};
 use crate::simulator::timing::assertions::{EarlyStep, TransientFailureLog};
-use crate::simulator::timing::{StepResults, WaitEdits};
 use crate::simulator::view::WorldView;
+use crate::simulator::{Runner, SuspendedRun};
 use sim_core::{NodeId, Seed, Slot, Span, Time};
-use sim_engine::{NodeNo, Simulation};
+use sim_engine::{NodeNo, Report, Simulation, World};
 use sim_node::SyncFailure;
 use sim_scenario::condition::{ClusterInfoState, Condition};
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::recording::is_recorded_session;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::query::{ClientQuery, QueryTarget};
 use sim_scenario::step::Step;
@@ -58,23 +59,88 @@ pub enum LateResult {
     StillFalseAfter(Span),
 }
 
+/// A finished run that keeps its state, so that its failure can be examined without a replay.
+pub struct EndedRun {
+    pub summary: Summary,
+    /// The invariant report, if invariants were checked.
+    pub report: Option<Report>,
+    run: SuspendedRun,
+    failure_log: Rc<RefCell<TransientFailureLog>>,
+}
+
+impl EndedRun {
+    /// Runs a plan like [`run`](crate::run). The final world also has the
+    /// [lost keys](World::key_losses).
+    pub fn of(plan: &Plan, options: &Options, sink: &mut dyn Sink) -> EndedRun {
+        let mut runner = Runner::new(plan, options, sink);
+        runner.simulation.world.keep_data_record();
+        let failure_log = runner.log_transient_failures();
+
+        runner.plan_parking();
+        let result = runner.start_and_run_script().and_then(|()| runner.end_script());
+        let (summary, report) = runner.conclude(result);
+        EndedRun { summary, report, run: runner.suspend(), failure_log }
+    }
+
+    #[must_use]
+    pub fn world(&self) -> &World {
+        &self.run.simulation.world
+    }
+
+    /// Returns `None` unless an assertion has ended the run. `sink` only serves to show progress.
+    pub fn into_failed_assertion(
+        self,
+        plan: &Plan,
+        sink: &mut dyn Sink,
+    ) -> Option<FailedAssertion> {
+        // The replay of a session goes on after a timeout, so it has left that state behind.
+        if is_recorded_session(plan) {
+            return FailedAssertion::find(plan, self.run.script.seed);
+        }
+
+        let Summary { ending, failure, .. } = self.summary;
+        FailedAssertion::examine(plan, self.run, ending, &failure?, &self.failure_log, sink)
+    }
+}
+
 impl FailedAssertion {
     /// Runs a plan. Returns `None` unless an assertion ends the run.
     #[must_use]
     pub fn find(plan: &Plan, seed: Seed) -> Option<FailedAssertion> {
         let options = Options { seed: Some(seed), ..Options::default() };
-        let mut null_sink = Silence;
-        let transient_failures = Rc::new(RefCell::new(TransientFailureLog::default()));
-        let last_event = Cell::new(0);
+        let mut sink = Silence;
+        let mut runner = Runner::new(plan, &options, &mut sink);
+        let failure_log = runner.log_transient_failures();
+
+        let outcome = runner.start_cluster().and_then(|()| runner.interpreter().run_script());
+        let Err(Halt::Failed(ending, failure)) = outcome else { return None };
+        FailedAssertion::examine(
+            plan,
+            runner.suspend(),
+            ending,
+            &failure,
+            &failure_log,
+            &mut Silence,
+        )
+    }
+
+    fn examine(
+        plan: &Plan,
+        run: SuspendedRun,
+        ending: Ending,
+        failure: &Diagnostic,
+        failure_log: &RefCell<TransientFailureLog>,
+        sink: &mut dyn Sink,
+    ) -> Option<FailedAssertion> {
+        let last_event = 2 * run.simulation.world.stats().events + BASE_EVENT_BUDGET;
         let mut stop_after_last_event = |simulation: &mut Simulation| {
-            let is_over_budget = simulation.world.stats().events > last_event.get();
+            let is_over_budget = simulation.world.stats().events > last_event;
             if is_over_budget { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
-        let mut runner = Runner::new(plan, &options, &mut null_sink);
-        runner.simulation.world.observe(Box::new(Rc::clone(&transient_failures)));
-        let mut results = StepResults::new();
-        let outcome = runner.run_from_start(plan.steps.len(), &WaitEdits::default(), &mut results);
-        let Err(Halt::Failed(ending, failure)) = outcome else { return None };
+        let options = Options { seed: Some(run.script.seed), ..Options::default() };
+        let mut runner = run.resume(plan, &options, sink);
+        runner.simulation.world.stop_at_memory_overrun(true);
+        runner.pacer = Some(&mut stop_after_last_event);
 
         let (index, started_at) = runner.script.current_step?;
         let mut step = plan.steps[index].clone();
@@ -103,13 +169,11 @@ impl FailedAssertion {
             }
         }
 
-        last_event.set(2 * runner.simulation.world.stats().events + BASE_EVENT_BUDGET);
-        runner.pacer = Some(&mut stop_after_last_event);
         // Waiting longer is pointless for an `expect … for` that held at first.
         let has_held = step.duration.is_some() && failed_at > started_at;
         let late_result = if has_held { None } else { runner.look_ahead(&step.step) };
 
-        let early_steps = EarlyStep::candidates(plan, &transient_failures.borrow(), &results);
+        let early_steps = EarlyStep::candidates(plan, &failure_log.borrow());
         Some(FailedAssertion {
             index,
             step,
@@ -126,6 +190,12 @@ impl FailedAssertion {
 }
 
 impl Runner<'_> {
+    fn log_transient_failures(&mut self) -> Rc<RefCell<TransientFailureLog>> {
+        let log = Rc::clone(self.failure_log.insert(Rc::default()));
+        self.simulation.world.observe(Box::new(Rc::clone(&log)));
+        log
+    }
+
     fn blocking_condition(&self, step: &Step) -> Option<Condition> {
         let condition = match step {
             Step::ExpectReply(query) | Step::WaitReply(query, _) => self.precondition(query)?,

@@ -12,6 +12,7 @@ mod logs;
 mod memory;
 mod notes;
 mod output;
+mod parking;
 pub(crate) mod paused;
 mod pending_faults;
 mod progress;
@@ -36,12 +37,14 @@ use early_exit::EarlyExitState;
 use faults::TrackedFaults;
 use logs::{LogStore, SharedLogStore};
 use notes::RecentChanges;
+use parking::ParkingPermit;
 use sim_core::{Span, Time};
 use sim_engine::{ClientGroups, ExternalClients, InvariantChecker, NodeNo, Report, Simulation};
 use sim_scenario::NodeFile;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Command, Step};
+use timing::assertions::TransientFailureLog;
 use timing::listings::ListingReview;
 
 /// A simulated run.
@@ -69,6 +72,8 @@ pub(super) struct Runner<'a> {
     listings: ListingReview,
     /// The invariant checker, if checking is enabled.
     checker: Option<Rc<RefCell<InvariantChecker>>>,
+    failure_log: Option<Rc<RefCell<TransientFailureLog>>>,
+    parking: ParkingPermit,
     /// Decides whether to end the run, given the violations found so far.
     pub(super) should_stop: Option<&'a dyn Fn(&Report) -> bool>,
     pub(super) pacer: Option<Pacer<'a>>,
@@ -181,6 +186,8 @@ impl<'a> Runner<'a> {
             recent_changes: RecentChanges::default(),
             listings: ListingReview::default(),
             checker: None,
+            failure_log: None,
+            parking: ParkingPermit::default(),
             should_stop: None,
             pacer: None,
             pacer_interval: None,
@@ -225,12 +232,18 @@ impl<'a> Runner<'a> {
 
     /// Runs the plan to its end.
     pub(super) fn run(mut self) -> Finished {
+        self.plan_parking();
         let result = self.start_and_run_script().and_then(|()| self.end_script());
         self.finish(result)
     }
 
-    /// Reports the end of the run.
     fn finish(mut self, result: RunResult) -> Finished {
+        let (summary, report) = self.conclude(result);
+        Finished { summary, world: self.simulation.world, began: self.started_at, report }
+    }
+
+    /// Reports the end of the run, and returns its outcome and the report on its invariants.
+    fn conclude(&mut self, result: RunResult) -> (Summary, Option<Report>) {
         if !matches!(result, Err(Halt::Cancelled)) {
             self.terminal_host().flush_background_output();
             self.interpreter().poll_failovers();
@@ -256,7 +269,7 @@ impl<'a> Runner<'a> {
 
         // Ignore cancellation by the sink, since the run is over anyway.
         let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));
-        Finished { summary, world: self.simulation.world, began: self.started_at, report }
+        (summary, report)
     }
 
     /// Executes the checks that are due at the end of a script.

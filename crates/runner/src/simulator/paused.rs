@@ -127,6 +127,7 @@ impl PausedRun {
         self.simulation.cli.drop_journals();
         let mut runner = self.resume(plan, options, sink);
         runner.early_exit.first_passive_step = early_exit::first_passive_step(&plan.steps, options);
+        runner.plan_parking();
 
         let steps = runner.interpreter().run_steps(first..plan.steps.len());
         let result = steps.and_then(|()| runner.end_script());

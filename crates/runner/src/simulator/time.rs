@@ -64,6 +64,7 @@ impl Runner<'_> {
             self.run_within_memory(batch_end)?;
             self.poll_exits();
             self.interpreter().run_due_timers()?;
+            self.review_parking();
             return self.report_progress();
         }
 
@@ -186,6 +187,7 @@ impl Runner<'_> {
         let is_timer_due = !ran_event && next_timer <= end;
         if is_timer_due {
             self.interpreter().run_due_timers()?;
+            self.review_parking();
         }
 
         self.let_sink_inspect();

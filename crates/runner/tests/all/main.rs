@@ -18,6 +18,7 @@ mod failover_recorded;
 mod failover_times;
 mod joining_times;
 mod packet_rates;
+mod parking;
 mod reckless;
 mod recorded_faults;
 mod redis_conf;

@@ -19,20 +19,13 @@ pub const TIME_MAX: Time = Time(header::LIMIT_MAX.0);
 pub fn parse(plan: &mut Plan, lines: &[&str]) -> Result<Vec<PlannedStep>, Vec<Diagnostic>> {
     let mut table = ScriptTable::default();
     for &line in lines {
-        // Word spans are computed from TOML strings.
-        let quoted = toml::Value::String(line.to_owned()).to_string();
-        let start = plan.source.add("step", quoted.as_str());
-        let value = ScriptStep::Line(line.to_owned());
-        table.steps.push(Located { span: start..start + quoted.len(), value });
+        let span = plan.source.add_line("step", line);
+        table.steps.push(Located { span, value: ScriptStep::Line(line.to_owned()) });
     }
 
-    let mut directory = plan.roster.clone();
-    for (_, address) in plan.steps.iter().flat_map(|planned| planned.step.moves()) {
-        directory.add_future_address(address);
-    }
     let mut reader = ValueReader::new(&plan.source);
     let script =
-        script::read(&Located::new(table), &plan.steps, &directory, &plan.header, &mut reader);
+        script::read(&Located::new(table), &plan.steps, &plan.roster, &plan.header, &mut reader);
     let ValueReader { errors, warnings, .. } = reader;
     if !errors.is_empty() {
         return Err(errors);

@@ -21,6 +21,7 @@ mod placeholders;
 pub mod recording;
 mod replication;
 mod script;
+mod shared_steps;
 mod snapshot_test;
 mod start;
 mod unformed;
@@ -400,9 +401,10 @@ pub(crate) fn build(
 }
 
 /// Builds a plan from the valid parts of a file, and returns it together with all errors. The plan
-/// must not be used if there are any errors.
+/// must not be used if there are any errors. The `earlier` steps precede those of the file.
 fn assemble(
     file: &ScenarioFile,
+    earlier: &[PlannedStep],
     source: Source,
     errors: Vec<Diagnostic>,
 ) -> (Plan, Vec<Diagnostic>) {
@@ -422,7 +424,8 @@ fn assemble(
     let has_all_workloads = has_all_keys && reader.errors.len() == error_count_after_nodes;
 
     let recording = recording::read(file.recording.as_ref(), &mut reader);
-    let script = script::read(&file.script, &[], &directory, &header, &mut reader);
+    let mut script = script::read(&file.script, earlier, &directory, &header, &mut reader);
+    script.prepend(earlier);
     directory.new_pods = script.new_pods;
     let lesson = lesson::read(file, &script.steps, &directory, &mut reader);
     let test = snapshot_test::read(file.test.as_ref(), &mut reader);

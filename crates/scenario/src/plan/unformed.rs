@@ -22,8 +22,8 @@ pub(super) fn infer(
     source: Source,
     parse_errors: Vec<Diagnostic>,
 ) -> (Plan, Vec<Diagnostic>) {
-    let Some(size) = cluster_size(file) else { return assemble(file, source, parse_errors) };
-    let (mut plan, errors) = assemble(file, source, parse_errors.clone());
+    let Some(size) = cluster_size(file) else { return assemble(file, &[], source, parse_errors) };
+    let (mut plan, errors) = assemble(file, &[], source, parse_errors.clone());
 
     // Try again with a formed cluster, and keep that plan if it has fewer errors.
     if expects_formed_cluster(&plan, &errors, size) {
@@ -32,7 +32,7 @@ pub(super) fn infer(
             cluster.value.formed = Some(Located::new(true));
         }
         let (mut formed_plan, formed_errors) =
-            assemble(&formed_file, plan.source.clone(), parse_errors);
+            assemble(&formed_file, &[], plan.source.clone(), parse_errors);
         if formed_errors.len() < errors.len() {
             *file = formed_file;
             formed_plan.notes.push(ASSUMED_FORMED_NOTE.to_owned());

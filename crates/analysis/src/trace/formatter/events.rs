@@ -1,6 +1,6 @@
 //! Describes an event, or the same action of several nodes.
 
-use std::collections::BTreeSet;
+use fixedbitset::FixedBitSet;
 
 use crate::trace::format::{millis, slots, slots_phrase, verb};
 use crate::trace::formatter::EventFormatter;
@@ -176,15 +176,15 @@ impl EventFormatter<'_> {
 
     fn describe_pfail(&self, pairs: &[(NodeNo, NodeNo)], allowed: Option<Millis>) -> String {
         let (nodes, about) = unzip_unique(pairs);
-        let distinct: BTreeSet<_> = pairs.iter().copied().collect();
+        let distinct = count_distinct(pairs);
         let reason = allowed.map(|allowed| format!(": no reply for {}", millis(allowed)));
         let subject = self.subject_with_verb(&nodes, "flags", "flag");
-        let is_mutual = distinct.len() == nodes.len() * (nodes.len() - 1)
+        let is_mutual = distinct == nodes.len() * (nodes.len() - 1)
             && about.iter().all(|peer| nodes.contains(peer));
         let peers = if is_mutual {
             "each other".to_owned()
         } else {
-            self.list_peers(&about, distinct.len() == nodes.len() * about.len())
+            self.list_peers(&about, distinct == nodes.len() * about.len())
         };
         format!("{subject} {peers} as PFAIL{}", reason.unwrap_or_default())
     }
@@ -352,7 +352,7 @@ impl EventFormatter<'_> {
             return format!("{subject} reach each other again");
         }
         let reach = verb(nodes.len(), "reaches", "reach");
-        let is_uniform = BTreeSet::from_iter(pairs).len() == nodes.len() * peers.len();
+        let is_uniform = count_distinct(pairs) == nodes.len() * peers.len();
         format!("{subject} {reach} {} again", self.list_peers(&peers, is_uniform))
     }
 
@@ -453,17 +453,23 @@ fn truncate_command(command: &str) -> String {
 
 /// Unzips the pairs into two lists and removes duplicates from each.
 pub(super) fn unzip_unique(pairs: &[(NodeNo, NodeNo)]) -> (Vec<NodeNo>, Vec<NodeNo>) {
-    let mut firsts = Vec::new();
-    let mut seconds = Vec::new();
-    for &(first, second) in pairs {
-        if !firsts.contains(&first) {
-            firsts.push(first);
-        }
-        if !seconds.contains(&second) {
-            seconds.push(second);
-        }
-    }
-    (firsts, seconds)
+    (unique(pairs.iter().map(|pair| pair.0)), unique(pairs.iter().map(|pair| pair.1)))
+}
+
+/// Returns the first occurrence of each node.
+fn unique(nodes: impl Iterator<Item = NodeNo>) -> Vec<NodeNo> {
+    let mut seen = FixedBitSet::new();
+    let is_new = |node: &NodeNo| {
+        seen.grow(node.index() + 1);
+        !seen.put(node.index())
+    };
+    nodes.filter(is_new).collect()
+}
+
+fn count_distinct(pairs: &[(NodeNo, NodeNo)]) -> usize {
+    let row_len = pairs.iter().map(|(_, peer)| peer.index() + 1).max().unwrap_or(0);
+    let cells = pairs.iter().map(|(node, peer)| node.index() * row_len + peer.index());
+    FixedBitSet::from_iter(cells).count_ones(..)
 }
 
 /// Returns the CLUSTER subcommand for an admin action.

@@ -28,7 +28,7 @@ impl Subject {
             Subject::Condition(condition) => (Some(condition.clone()), None),
             Subject::Reply(query) => (None, Some(query.clone())),
         };
-        RecordingOptions { condition, query: reply, records_rejections: false }
+        RecordingOptions { condition, query: reply, ..RecordingOptions::default() }
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 
-use crate::trace::key_samples::NODES_MAX;
 use crate::trace::writes::{AppliedWrite, HistoryId, HistoryTree, ShardLayout, WriteStatus};
 use sim_core::{Slot, Span, Time};
 use sim_engine::{NodeNo, RecordPayload, World};
@@ -89,9 +88,6 @@ impl CopySampler {
     }
 
     pub(super) fn sample(&mut self, world: &World, histories: &HistoryTree) {
-        if world.node_count() > NODES_MAX {
-            self.followed.clear();
-        }
         let changed_at = self.changed_at.take();
         let is_due = changed_at.is_some() || world.now() >= self.last_sample + PERIOD;
         if self.followed.is_empty() || !is_due {

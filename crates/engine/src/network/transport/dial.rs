@@ -8,11 +8,12 @@ use crate::network::graph::{Path, Paths};
 use crate::network::kernel::SYN_ATTEMPTS_NO_BACKOFF;
 use crate::network::latencies::Latencies;
 use crate::network::message::LinkKind;
+use crate::network::ports::PortIx;
 use crate::network::transport::{Network, path_of};
 use crate::network::{ConnectOutcome, ConnectRequest, NetworkConfig, NodeNo, Site};
 use crate::network::{RefusedConnect, delivery};
 use sim_core::{Endpoint, Span, Time};
-use sim_node::LinkId;
+use sim_node::{ClosedPort, LinkId};
 
 impl Network {
     /// Changes a node's IP address.
@@ -81,24 +82,81 @@ impl Network {
         if link.connection() >= self.connections.len() || !self.stopped.is_empty() {
             return None;
         }
+        let port = self.closed_port(from, to)?;
+        let (syn, rst) = self.handshake_delays(now, from, PortIx(port.0));
+        Some(RefusedConnect {
+            port: PortIx(port.0),
+            syn_delay: syn.0.try_into().ok()?,
+            rst_delay: rst.0.try_into().ok()?,
+        })
+    }
+
+    /// Returns the bus port of `to`, if it is a node's closed port and the path is not impaired.
+    #[inline(always)]
+    pub(crate) fn closed_port(&mut self, from: NodeNo, to: &Endpoint) -> Option<ClosedPort> {
         let port = self.ports.index(to.ip?, to.cport);
         let owner = self.ports.get(port).refusing_node()?;
         let has_faults = !self.paths.all_intact() || !self.powered_off.is_empty();
         if has_faults && !self.is_unimpaired(from, owner) {
             return None;
         }
+        Some(ClosedPort(port.0))
+    }
 
+    #[inline(always)]
+    pub(crate) fn owner_of(&self, port: ClosedPort) -> NodeNo {
+        self.ports.get(PortIx(port.0)).owner.expect("a closed port has an owner")
+    }
+
+    /// Returns the delays of a SYN to a [closed port](Network::closed_port), and of its RST.
+    #[inline(always)]
+    fn handshake_delays(&self, now: Time, from: NodeNo, port: PortIx) -> (Span, Span) {
+        let owner = self.owner_of(ClosedPort(port.0));
         let opener = site_number(Site::Node(from));
         let acceptor = site_number(Site::Node(owner));
         let forward = self.latencies.compute(opener, acceptor);
         let back = self.latencies.compute(acceptor, opener);
         let syn = delivery::handshake_delay(Path::INTACT, &self.config, forward, now);
         let rst = delivery::handshake_delay(Path::INTACT, &self.config, back, now + syn);
-        Some(RefusedConnect {
-            port,
-            syn_delay: syn.0.try_into().ok()?,
-            rst_delay: rst.0.try_into().ok()?,
-        })
+        (syn, rst)
+    }
+
+    /// Returns the longest time until an attempt on an unimpaired path is refused. The next two
+    /// methods need it to fit in 16 bits.
+    pub(crate) fn longest_refusal(&self) -> Span {
+        let usual = (self.config.latency_low, self.config.latency_high);
+        let (low, high) = self.config.handshake.unwrap_or(usual);
+        low.max(high).times(2)
+    }
+
+    /// Describes an attempt that began at `dialled_at`.
+    #[inline(always)]
+    pub(crate) fn refusal_of(
+        &self,
+        dialled_at: Time,
+        from: NodeNo,
+        port: ClosedPort,
+    ) -> RefusedConnect {
+        let (syn, rst) = self.handshake_delays(dialled_at, from, PortIx(port.0));
+        RefusedConnect { port: PortIx(port.0), syn_delay: syn.0 as u16, rst_delay: rst.0 as u16 }
+    }
+
+    /// Returns a function from a closed port to the microseconds until it refuses an attempt.
+    #[inline(always)]
+    pub(crate) fn refusal_times(
+        &self,
+        dialled_at: Time,
+        from: NodeNo,
+    ) -> impl Fn(ClosedPort) -> u16 {
+        move |port| self.refusal_of(dialled_at, from, port).round_trip().0 as u16
+    }
+
+    /// Adds retired connections, so that every number below `count` has one.
+    pub(crate) fn add_retired_connections(&mut self, count: u32) {
+        if self.connections.len() < count as usize {
+            self.connections.resize_with(count as usize, TcpConnection::placeholder);
+            self.site_tags.resize(count as usize, [u16::MAX; 2]);
+        }
     }
 
     fn is_unimpaired(&self, from: NodeNo, to: NodeNo) -> bool {

@@ -117,7 +117,7 @@ impl Network {
         &mut self.connections[link.connection()]
     }
 
-    /// Returns the connection ends at a site that are open or still connecting, in ascending order.
+    /// Returns the connection ends at a site, in ascending order.
     pub(crate) fn ends_at(&self, site: Site) -> Vec<LinkId> {
         const CHUNK_LEN: usize = 128;
 
@@ -129,8 +129,7 @@ impl Network {
             }
             for (index, _) in tags.iter().enumerate().filter(|&(_, &other)| other == tag) {
                 let link = LinkId((group * CHUNK_LEN + index) as u32);
-                let end = self.connection(link).end(link);
-                if end.site() == Some(site) && end.state.is_in_use() {
+                if self.connection(link).end(link).site() == Some(site) {
                     links.push(link);
                 }
             }

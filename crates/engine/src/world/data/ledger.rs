@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::network::NodeNo;
 use crate::world::data::copies::{CopySearch, ServedKeys};
 use crate::world::data::{DataEvidence, DataRecord, DropCause, KeyName, LossEvent, LostKeyGroup};
-use crate::world::{Program, World};
+use crate::world::{Program, RecordPayload, World};
 use sim_core::{Span, Time};
 use sim_node::{KeyEvent, WriteOrigin};
 use sim_store::keys::Keyspace;
@@ -220,8 +220,23 @@ impl<P: Program> World<P> {
             return;
         }
         let mut events = std::mem::take(&mut self.outbox.key_log.events);
+        if self.observers.subscription.keys {
+            self.report_key_changes(node, &events);
+        }
         self.update_ledger(|ledger, world| ledger.apply(world, node, events.drain(..)));
         self.outbox.key_log.events = events;
+    }
+
+    #[cold]
+    fn report_key_changes(&mut self, node: NodeNo, events: &[KeyEvent]) {
+        for event in events {
+            let key = match event {
+                KeyEvent::Changed(name, _) | KeyEvent::Dropped(name, _) => Some(&*name.bytes),
+                KeyEvent::Replaced(..) => None,
+                KeyEvent::Refused(_) => continue,
+            };
+            self.record(RecordPayload::KeyChanged { node, key });
+        }
     }
 
     /// Returns the keys that only `node` has. A fault that replaces the node's copy calls this
@@ -249,7 +264,9 @@ impl<P: Program> World<P> {
     fn update_ledger(&mut self, update: impl FnOnce(&mut KeyLedger, &World<P>)) {
         let Some(mut ledger) = self.observers.ledger.take() else { return };
         update(&mut ledger, self);
-        self.outbox.key_log.wants_writes = !ledger.missing.is_empty() || !ledger.deleted.is_empty();
+        self.outbox.key_log.wants_writes = self.observers.subscription.keys
+            || !ledger.missing.is_empty()
+            || !ledger.deleted.is_empty();
         self.observers.ledger = Some(ledger);
     }
 

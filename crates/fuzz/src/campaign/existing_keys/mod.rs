@@ -64,7 +64,7 @@ impl Campaign {
         let (script, seeds) = self.keyed_script()?;
         let first = script.run(seeds[0])?;
         let others: Vec<_> =
-            seeds[1..].par_iter().filter_map(|&seed| first.script.run(seed)).collect();
+            seeds[1..].par_iter().filter_map(|&seed| first.repeat_with(seed)).collect();
         let runs = Vec::from_iter(std::iter::once(first).chain(others));
 
         Some(ExistingKeyResults {
@@ -83,7 +83,7 @@ impl Campaign {
         let (script, seeds) = self.keyed_script()?;
         let mut run = script.run(seeds[0])?;
         if seed != seeds[0] {
-            run = run.script.run(seed)?;
+            run = run.repeat_with(seed)?;
         }
         Some(run.script.file(seed))
     }

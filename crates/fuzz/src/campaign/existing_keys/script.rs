@@ -12,7 +12,7 @@ use crate::campaign::failed_step::UncheckedFailure;
 use crate::generate::time_limit;
 use crate::trial;
 use crate::trial::differences::DifferenceNames;
-use sim_core::{Ids, Span, Time};
+use sim_core::{Ids, Seed, Span, Time};
 use sim_engine::{Observer, Subscription, WorldRecord};
 use sim_runner::{FailedStep, Options, Record, Sink, SinkHooks, StepProgress, cancellation};
 use sim_scenario::plan::{LIMIT_MAX, Plan, PlannedStep, ShardData, auto_wait};
@@ -134,10 +134,15 @@ impl KeyedScript {
     /// checks, because one such as DBSIZE cannot allow for these. Returns `None` if the keys cannot be
     /// written.
     pub(super) fn run(&self, seed: u64) -> Option<KeyedRun> {
+        self.run_plan(trial::load(&self.file(seed)).ok()?)
+    }
+
+    /// Like [`KeyedScript::run`], with the plan of this script and a seed.
+    fn run_plan(&self, mut plan: Plan) -> Option<KeyedRun> {
         let options = Options { without_logs: true, ..Options::default() };
+        let seed = plan.header.seed.0;
         let mut script = self.clone();
         while !cancellation::is_cancelled() {
-            let plan = trial::load(&script.file(seed)).ok()?;
             let mut log = StepLog::default();
             let finished =
                 sim_runner::run_watched(&plan, &options, &mut log, Some(Box::new(KeyObserver)));
@@ -150,6 +155,7 @@ impl KeyedScript {
                     matches!(script.steps[index].step.kind(), StepKind::Assertion | StepKind::Wait);
                 if is_check && !script.omitted_checks.contains(&index) {
                     script.omitted_checks.push(index);
+                    plan = trial::load(&script.file(seed)).ok()?;
                     continue;
                 }
                 let error = finished.summary.failure.filter(|_| !is_check);
@@ -166,6 +172,13 @@ impl KeyedScript {
 }
 
 impl KeyedRun {
+    /// Runs the same script with another seed.
+    pub(super) fn repeat_with(&self, seed: u64) -> Option<KeyedRun> {
+        let mut plan = self.plan.clone();
+        plan.header.seed = Seed(seed);
+        self.script.run_plan(plan)
+    }
+
     /// Returns the index in the user's script of the last such step that had begun at `time`.
     pub(super) fn last_step(&self, time: Time, is_wanted: impl Fn(&Step) -> bool) -> Option<usize> {
         let begun = self.log.starts.iter().take_while(|&&(at, _)| at <= time);

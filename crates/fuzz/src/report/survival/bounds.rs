@@ -72,8 +72,11 @@ impl SearchScope {
         let length = human_readable(survival.cut_duration);
         let faults = format!("kills, restarts, and whole and partial cuts of at least {length}");
         let when = if space.base().procedure.is_some() { "after the script, " } else { "" };
-        let seeds = plural(space.bounds().grids[0].runs_per_schedule as usize, "seed");
-        scope.tried.push(format!("{when}{faults}, with {seeds}"));
+        let runs = space.bounds().grids[0].runs_per_schedule as usize;
+        scope.tried.push(format!("{when}{faults}, with {}", plural(runs, "seed")));
+        if survival.merges_nodes() {
+            scope.tried.push(format!("equivalent nodes once, with {} seeds", 2 * runs));
+        }
 
         if survival.has_all_partitions {
             scope.tried.push("all two-way splits".to_owned());

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::campaign::exposure::ExposureWindow;
 use crate::campaign::verdict::PromiseResult;
+use crate::exhaustive::domains::FailureDomain;
 use crate::exhaustive::survival::SurvivalFaultKind;
 use crate::report::survival::{FaultCases, OutageMeasure, ScriptReport, SurvivalReport};
 use sim_engine::NodeNo;
@@ -17,11 +18,13 @@ impl SurvivalReport<'_> {
             record["kind"] = json!(domain.unit.singular_name());
             record["name"] = json!(domain.name);
 
-            let restarts = self.cases_matching(|loss| {
-                loss.kind == SurvivalFaultKind::Restart && loss.nodes == domain.nodes
-            });
+            let tried = self.survival.representative(&domain.nodes);
+            let mut same_nodes = self.survival.domains.iter().filter(|other| other.nodes == tried);
+            let representative = same_nodes.next().filter(|_| tried != domain.nodes);
+            record["tried_as"] = json!(representative.map(FailureDomain::selector));
+
             record["restart"] = if self.survival.has_kind(SurvivalFaultKind::Restart) {
-                self.results(&restarts)
+                self.results(&self.restarts_of_domain(domain))
             } else {
                 Value::Null
             };

@@ -214,9 +214,16 @@ impl<'a> SurvivalReport<'a> {
     }
 
     fn cases_of_domain(&self, domain: &FailureDomain) -> FaultCases<'a> {
-        let cases =
-            self.cases_matching(|fault| fault.kind.loses_domain() && fault.nodes == domain.nodes);
+        let tried = self.survival.representative(&domain.nodes);
+        let cases = self.cases_matching(|fault| fault.kind.loses_domain() && fault.nodes == tried);
         FaultCases { name: Some(domain.name.clone()), ..cases }
+    }
+
+    fn restarts_of_domain(&self, domain: &FailureDomain) -> FaultCases<'a> {
+        let tried = self.survival.representative(&domain.nodes);
+        self.cases_matching(|fault| {
+            fault.kind == SurvivalFaultKind::Restart && fault.nodes == tried
+        })
     }
 
     /// Returns the longest outage in milliseconds, leaving out the clients that stay in a minority.

@@ -1,10 +1,11 @@
 //! The table of `--survive`, which has the result of one promise for each kind of fault.
 
+use std::collections::BTreeSet;
+
 use crate::base::promises::PromiseCoverage;
 use crate::campaign::script::ScriptResult;
 use crate::campaign::stats::SurvivalCaseResult;
 use crate::campaign::verdict::PromiseResult;
-use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};
 use crate::report::abbreviated_list;
 use crate::report::harm::format_rounded;
@@ -140,12 +141,12 @@ impl<'a> SurvivalReport<'a> {
         }
 
         let mut restarts = Vec::new();
-        for fault in self.survival.of_kind(SurvivalFaultKind::Restart) {
-            let name = self.survival.domain(fault).map(|domain| match domain.unit {
-                PartitionUnit::Node => domain.name.clone(),
-                PartitionUnit::Host | PartitionUnit::Zone => domain.label(),
+        let mut seen = BTreeSet::new();
+        for domain in self.survival.domains.iter().filter(|domain| seen.insert(&domain.nodes)) {
+            restarts.push(FaultCases {
+                name: Some(domain.selector()),
+                ..self.restarts_of_domain(domain)
             });
-            restarts.push(FaultCases { name, ..self.cases_of(fault) });
         }
         if !restarts.is_empty() {
             let subject = self.subject("restarted at once", "restarts");

@@ -5,8 +5,9 @@
 //! the result is the same.
 
 use super::RANDOM_PING_INTERVAL_TICKS;
-use crate::bus::{Bus, BusCtx};
+use crate::bus::{Bus, BusCtx, later};
 use crate::config::Config;
+use crate::effect::Effect;
 use crate::table::PeerIx;
 use sim_core::Millis;
 
@@ -24,6 +25,34 @@ impl Bus {
         }
     }
 
+    /// Has the effect of `connect_missing`, but dials parked peers in bulk (§7.2).
+    #[inline]
+    pub(super) fn connect_peers(&mut self, ctx: &mut BusCtx<'_>) {
+        if self.table.counts().unlinked == 0 {
+            return;
+        }
+        if self.table.parked_count() > 0 {
+            if self.table.are_unlinked_peers_parked() {
+                return self.redial_parked_peers(ctx);
+            }
+            let in_flight = self.table.unpark_all(&mut ctx.out.free_connections);
+            debug_assert!(in_flight.is_empty(), "the last attempts are still in flight");
+        }
+        self.connect_missing(ctx);
+    }
+
+    #[inline(never)]
+    fn redial_parked_peers(&mut self, ctx: &mut BusCtx<'_>) {
+        let mut throttle = later::ReconnectThrottle::of(self, ctx);
+        let attempts = self.table.redial_parked(ctx.now.millis(), |peer, last_attempt| {
+            throttle.admits(last_attempt, self.inbound_links.has_link(peer))
+        });
+        if attempts > 0 {
+            let parked = self.table.parked_count() as u16;
+            ctx.out.effects.push(Effect::Redial { parked, attempts: attempts as u16 });
+        }
+    }
+
     /// Has the effect of calling `check_peer` for each peer in table order, but skips healthy peers
     /// that have a recent pong. Returns true if any peer was newly flagged as PFAIL (§7.4).
     pub(super) fn check_peers(&mut self, ctx: &mut BusCtx<'_>) -> bool {
@@ -37,7 +66,7 @@ impl Bus {
 
         // The list is borrowed from the outbox, so that the cron does not allocate.
         let mut due_peers = std::mem::take(&mut ctx.out.cron_scratch);
-        self.table.collect_silent_peers(pong_cutoff, &mut due_peers);
+        self.table.collect_silent_peers(pong_cutoff, now - ctx.config.node_timeout, &mut due_peers);
         if let Some(replica) = self.manual_failover_replica() {
             self.table.insert_in_order(&mut due_peers, replica);
         }
@@ -49,6 +78,7 @@ impl Bus {
         let mut new_pfail = false;
         for &peer in &due_peers {
             new_pfail |= self.check_peer(ctx, peer, now);
+            self.table.note_checked(peer);
         }
 
         ctx.out.cron_scratch = due_peers;
@@ -110,7 +140,7 @@ mod tests {
             let ping_delay = now - ping_sent;
             let data_delay = now - bus.table.peer(ix).data_received;
             if bus.table.link(ix).is_some()
-                && now - bus.table.peer(ix).link_ctime > timeout
+                && now - bus.table.link_ctime(ix) > timeout
                 && ping_sent.0 != 0
                 && ping_delay > timeout.half()
                 && data_delay > timeout.half()

@@ -13,7 +13,7 @@
 //!    (§7.5-§7.7).
 //! 6. **The cluster state is updated** after a new PFAIL, and for as long as it is `fail` (§7.8).
 //!
-//! Most runs have nothing to do for most peers. `shortcuts` skips that work.
+//! Most runs have nothing to do for most peers. `fast_paths` skips that work.
 //!
 //! This file follows Redis 6.2.3. In that release, every call into `later` (newer releases),
 //! `defect` (injected bugs) or `proposed` (unreleased fixes) returns `false` or `None`, or has no
@@ -56,7 +56,7 @@ impl Bus {
         if later::repeats_meet(self) {
             self.resend_meets(ctx);
         }
-        self.connect_missing(ctx);
+        self.connect_peers(ctx);
 
         if self.cron_iteration.is_multiple_of(RANDOM_PING_INTERVAL_TICKS) {
             self.ping_random_peer(ctx);
@@ -122,7 +122,7 @@ impl Bus {
         }
 
         // A peer that is already flagged needs nothing until its link is old enough to be closed.
-        let is_link_old = now - self.table.peer(peer).link_ctime > timeout;
+        let is_link_old = now - self.table.link_ctime(peer) > timeout;
         if flags.is_failing() && !is_link_old && !is_taking_over {
             return false;
         }

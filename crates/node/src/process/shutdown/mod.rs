@@ -46,7 +46,8 @@ impl Node {
 
     /// Returns true if a shutdown has been requested and has not completed yet.
     #[inline]
-    pub(crate) fn is_shutting_down(&self) -> bool {
+    #[must_use]
+    pub fn is_shutting_down(&self) -> bool {
         self.process.terminating || self.server.shutdown.is_some()
     }
 

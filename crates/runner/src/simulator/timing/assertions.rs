@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::replay::{Replay, ReplayOutcome, StepResults};
+use super::replay::{Replay, ReplayOutcome};
 use crate::interpreter::unknown_node_in;
 use crate::record::Silence;
 use sim_core::{Ids, NodeId, Seed, Time};
@@ -62,11 +62,13 @@ pub(crate) struct TransientFailureLog {
     /// The replicas that have scheduled an election against their current master. They were synced,
     /// even if their data becomes too old later.
     candidates: BTreeSet<NodeNo>,
+    /// The index and the start time of each step that has run.
+    pub(in crate::simulator) step_starts: Vec<(usize, Time)>,
 }
 
 impl Observer for TransientFailureLog {
     fn subscription(&self) -> Subscription {
-        Subscription { notices: true, commands: true, ..Subscription::default() }
+        Subscription { notices: true, errors: true, ..Subscription::default() }
     }
 
     fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
@@ -116,16 +118,11 @@ pub struct EarlyStep {
 
 impl EarlyStep {
     /// Returns the steps that are worth a replay, starting with those of the latest setback.
-    pub(crate) fn candidates(
-        plan: &Plan,
-        failure_log: &TransientFailureLog,
-        results: &StepResults,
-    ) -> Vec<EarlyStep> {
+    pub(crate) fn candidates(plan: &Plan, failure_log: &TransientFailureLog) -> Vec<EarlyStep> {
         let mut suspects: Vec<EarlyStep> = Vec::new();
         for &FailureOccurrence { at, node, failure } in failure_log.occurrences.iter().rev() {
-            for (&index, _) in
-                results.iter().rev().skip_while(|(_, result)| result.started_at >= at)
-            {
+            let steps = failure_log.step_starts.iter().rev();
+            for &(index, _) in steps.skip_while(|&&(_, started_at)| started_at >= at) {
                 let step = &plan.steps[index];
                 if failure.is_delayed() && !may_start_failover(&step.step) {
                     continue;

@@ -15,7 +15,7 @@ use crate::halt::{Halt, RunResult};
 use crate::interpreter::numbered_steps;
 use crate::simulator::Runner;
 use auto_waits::PendingWaits;
-pub(super) use replay::{StepResults, WaitEdits};
+use replay::StepResults;
 use sim_core::Span;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::PlannedStep;

@@ -5,13 +5,12 @@ use crate::file::{ScriptStep, ScriptTable};
 use crate::located::Located;
 use crate::node_directory::NodeDirectory;
 use crate::plan::{Plan, PlannedStep, ValueReader, newer_commands, script, validate};
-use crate::source::ByteSpan;
 use crate::step::{self, TimedStep};
 use crate::template::{self, TemplatePiece};
 use crate::warning::WarningKind;
 
 /// The source name that diagnostics show for a generated step.
-const GENERATED: &str = "the script";
+pub(super) const GENERATED: &str = "the script";
 
 /// A step that the user wrote outside a scenario file, for example on the command line.
 #[derive(Debug, Clone, Copy)]
@@ -61,7 +60,7 @@ impl ScriptBuilder {
             Ok(line) => line,
             Err(error) => {
                 let label = error.to_string();
-                let span = self.add_to_source(GENERATED, &error.into_line());
+                let span = self.plan.source.add_line(GENERATED, &error.into_line());
                 self.errors.push(Diagnostic::new("invalid step", span, label));
                 // Record where the step is missing, so that validation avoids follow-on errors.
                 self.gaps.push(self.plan.steps.len());
@@ -69,7 +68,7 @@ impl ScriptBuilder {
             }
         };
 
-        let quoted_span = self.add_to_source(GENERATED, &line);
+        let quoted_span = self.plan.source.add_line(GENERATED, &line);
         let span = self.plan.source.inside_quotes(&quoted_span);
 
         // The text of a planned step excludes its `after` prefix.
@@ -95,14 +94,15 @@ impl ScriptBuilder {
     /// Parses and appends lines that the user has written.
     pub fn parse(&mut self, lines: &[ExtraStep<'_>]) {
         let steps = lines.iter().map(|&ExtraStep { source_name, text }| Located {
-            span: self.add_to_source(source_name, text),
+            span: self.plan.source.add_line(source_name, text),
             value: ScriptStep::Line(text.to_owned()),
         });
         let table = Located::new(ScriptTable { steps: steps.collect(), ..ScriptTable::default() });
 
-        let Plan { source, parse_warnings, header, steps: earlier, notes, .. } = &mut self.plan;
+        let Plan { source, parse_warnings, header, steps: earlier, notes, roster, .. } =
+            &mut self.plan;
         let mut reader = ValueReader::with_notes(source, std::mem::take(notes));
-        let script = script::read(&table, earlier, &self.roster, header, &mut reader);
+        let script = script::read(&table, earlier, roster, header, &mut reader);
 
         let ValueReader { errors, notes: all_notes, warnings, .. } = reader;
         *notes = all_notes;
@@ -130,14 +130,6 @@ impl ScriptBuilder {
             self.roster.add_future_address(address);
         }
         self.plan.steps.push(step);
-    }
-
-    /// Adds a line to the source so that diagnostics can point into it. The line is quoted, because
-    /// word spans are computed from TOML strings.
-    fn add_to_source(&mut self, location: &str, line: &str) -> ByteSpan {
-        let quoted = toml::Value::String(line.to_owned()).to_string();
-        let start = self.plan.source.add(location, quoted.as_str());
-        start..start + quoted.len()
     }
 }
 

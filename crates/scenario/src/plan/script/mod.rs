@@ -46,6 +46,15 @@ pub(super) struct ParsedScript {
     pub(super) new_pods: NewPods,
 }
 
+impl ParsedScript {
+    pub(super) fn prepend(&mut self, earlier: &[PlannedStep]) {
+        self.steps.splice(0..0, earlier.iter().cloned());
+        for gap in &mut self.gaps {
+            *gap += earlier.len();
+        }
+    }
+}
+
 /// Parses a script that continues after the `earlier` steps. The script can use any names that
 /// those steps define.
 pub(super) fn read(
@@ -57,8 +66,11 @@ pub(super) fn read(
 ) -> ParsedScript {
     // Scan the whole script first for the addresses and names that it introduces.
     let source = reader.source;
-    let single_steps = split_sequences(&script.value.steps, source, directory);
     let mut directory = directory.clone();
+    for (_, address) in earlier.iter().flat_map(|planned| planned.step.moves()) {
+        directory.add_future_address(address);
+    }
+    let single_steps = split_sequences(&script.value.steps, source, &directory);
     let start = header.start;
     let relocations = relocations(&single_steps, source, Context { roster: &directory, start });
     for (_, address) in relocations.iter().flat_map(Step::moves) {

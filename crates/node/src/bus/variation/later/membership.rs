@@ -46,22 +46,44 @@ pub(crate) fn tracks_inbound_links(bus: &Bus) -> bool {
     closes_old_inbound_links(bus) || repeats_meet(bus) || throttles_reconnections(bus)
 }
 
-/// Returns the number of connection attempts in one cron run that are exempt from throttling. At
-/// the default node timeout, it is zero below 75 nodes.
-pub(crate) fn connection_budget(bus: &Bus, node_timeout: Millis) -> i64 {
-    const CRON_PERIOD: Millis = Millis(100);
-
-    let peers_per_run = (bus.table.len() as i64 * CRON_PERIOD.0).checked_div(node_timeout.half().0);
-    peers_per_run.unwrap_or(0) * RETRIES_PER_HALF_TIMEOUT
+/// Limits the connection attempts of one cron run.
+pub(crate) struct ReconnectThrottle {
+    /// The number of attempts that are exempt from throttling. At the default node timeout, it
+    /// starts at zero below 75 nodes.
+    budget: i64,
+    /// A peer that was dialled after this time has to wait. `None` if attempts are not limited.
+    latest_attempt: Option<Millis>,
 }
 
-/// Returns true if it is too early to redial a peer, unless the budget allows it.
-pub(crate) fn postpones_reconnection(bus: &Bus, ctx: &BusCtx<'_>, peer: PeerIx) -> bool {
-    if !throttles_reconnections(bus) || bus.inbound_links.has_link(peer) {
-        return false;
+impl ReconnectThrottle {
+    #[inline]
+    pub(crate) fn of(bus: &Bus, ctx: &BusCtx<'_>) -> ReconnectThrottle {
+        const CRON_PERIOD: Millis = Millis(100);
+
+        if !throttles_reconnections(bus) {
+            return ReconnectThrottle { budget: 0, latest_attempt: None };
+        }
+        let half_timeout = ctx.config.node_timeout.half();
+        let peers_per_run = (bus.table.len() as i64 * CRON_PERIOD.0).checked_div(half_timeout.0);
+        let interval = Millis(half_timeout.0 / RETRIES_PER_HALF_TIMEOUT);
+        ReconnectThrottle {
+            budget: peers_per_run.unwrap_or(0) * RETRIES_PER_HALF_TIMEOUT,
+            latest_attempt: Some(ctx.now.millis() - interval),
+        }
     }
-    let interval = Millis(ctx.config.node_timeout.half().0 / RETRIES_PER_HALF_TIMEOUT);
-    ctx.now.millis() - bus.table.peer(peer).link_ctime < interval
+
+    /// Returns true if the next peer may be dialled, and counts that attempt.
+    #[inline]
+    pub(crate) fn admits(&mut self, last_attempt: Millis, has_inbound_link: bool) -> bool {
+        let is_too_early = self.latest_attempt.is_some_and(|latest| last_attempt > latest);
+
+        // As in Valkey, an overdrawn budget throttles none of the remaining peers.
+        if self.budget == 0 && is_too_early && !has_inbound_link {
+            return false;
+        }
+        self.budget -= 1;
+        true
+    }
 }
 
 /// Returns true if `version` writes shard IDs to `nodes.conf`.

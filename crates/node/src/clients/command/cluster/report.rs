@@ -109,7 +109,7 @@ fn describe_link(call: &CommandCall<'_, '_>, node: PeerIx, direction: &str) -> R
 
     let queue_bytes = if COUNTS_EMPTY_QUEUE.is_in(call.release()) { EMPTY_QUEUE_BYTES } else { 0 };
     // In a pre-formed cluster, use the process start time as the link creation time.
-    let created = call.node.bus.table.peer(node).link_ctime.max(call.node.process.started);
+    let created = call.node.bus.table.link_ctime(node).max(call.node.process.started);
     Reply::map([
         ("direction", Reply::bulk(direction)),
         ("node", Reply::bulk(id(call, node))),

@@ -1,0 +1,230 @@
+//! Times each command and each request of the playground beside a plain run of the same scenario.
+//!
+//! ```text
+//! cargo bench --bench commands [-- NAME...]
+//! ```
+//!
+//! The first column has a small scenario, and each of the others one that is ten times as large in one
+//! dimension. A cell shows the time in plain runs, and in brackets the growth over the small scenario.
+//! An argument selects the tasks whose names contain it. `SIM_VERSION` selects the simulated version,
+//! and `SIM_BINARY` another build for the commands.
+
+use std::error::Error;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use std::{env, fs};
+
+use redis_cluster_sim::internal::handle_request;
+use serde_json::{Value, json};
+use sim_runner::Stopwatch;
+use tempfile::TempDir;
+
+type BenchResult<T> = Result<T, Box<dyn Error>>;
+
+/// A task is repeated until it has taken this long, and its best time counts.
+const TIME_PER_TASK: Duration = Duration::from_secs(2);
+const REPETITIONS_MAX: usize = 7;
+/// The virtual seconds from one fault to the next.
+const FAULT_INTERVAL: u32 = 12;
+
+#[derive(Clone, Copy)]
+struct Size {
+    nodes: u32,
+    seconds: u32,
+    keys: u32,
+    steps: u32,
+    faults: u32,
+}
+
+const SMALL: Size = Size { nodes: 12, seconds: 150, keys: 1_000, steps: 100, faults: 1 };
+const SIZES: [(&str, Size); 6] = [
+    ("small", SMALL),
+    ("nodes", Size { nodes: 10 * SMALL.nodes, ..SMALL }),
+    ("time", Size { seconds: 10 * SMALL.seconds, ..SMALL }),
+    ("keys", Size { keys: 10 * SMALL.keys, ..SMALL }),
+    ("steps", Size { steps: 10 * SMALL.steps, ..SMALL }),
+    ("faults", Size { faults: 10 * SMALL.faults, ..SMALL }),
+];
+
+/// The commands that read a scenario or its listing. The first is the plain run.
+const COMMANDS: [&str; 16] = [
+    "run a.toml",
+    "run a.toml --format json",
+    "run failing.toml",
+    "test a.toml",
+    "check a.toml",
+    "timeline a.toml",
+    "why a.toml",
+    "why a.toml 'why did 7000 fail?'",
+    "watch a.toml --at end",
+    "page a.toml -o a.html",
+    "graph a.toml",
+    "sweep a.toml --seeds 1..5 -j1",
+    "fuzz a.toml --seeds 1..5 --for 1m -j1",
+    "fuzz a.toml --survive=zone --runs 1 -j1",
+    "whatif nodes.txt 'kill 7001' --runs 5 -j1",
+    "diagnose nodes.txt",
+];
+
+/// The commands whose input is built in. `verify` and `serve` have benchmarks of their own.
+const FIXED_COMMANDS: [&str; 10] = [
+    "lesson 1",
+    "challenge 1 'kill 7000'",
+    "tradeoff -j1",
+    "new -",
+    "examples",
+    "help steps",
+    "man fuzzing",
+    "versions",
+    "schema",
+    "completions bash",
+];
+
+const REQUESTS: [&str; 7] = ["run", "messages", "causes", "act", "interpret", "go-on", "set"];
+
+/// A directory with the files of one size.
+struct Inputs {
+    directory: TempDir,
+    scenario: String,
+    size: Size,
+}
+
+impl Size {
+    /// Returns a scenario that writes keys, reads them, restarts masters, and ends with `last_steps`.
+    fn scenario(self, last_steps: &str) -> String {
+        let Size { nodes, seconds, keys, steps, faults } = self;
+        let masters = nodes / 2;
+        let version = env::var_os("SIM_VERSION").unwrap_or_else(|| "redis-8.2".into());
+        let version = version.display();
+
+        let mut lines = vec![format!("{{ repeat = {keys}, steps = ['set key:{{round}} v'] }}")];
+        lines.extend((0..steps).map(|step| format!("'get key:{}'", 1 + step % keys)));
+        for fault in 0..faults {
+            lines.push(format!("'kill {} for 9s'", 7000 + fault % nodes));
+            lines.push(format!("'wait {FAULT_INTERVAL}s'"));
+        }
+        lines.push(format!("'wait {}s'", seconds - faults * FAULT_INTERVAL));
+        lines.push(last_steps.to_owned());
+
+        format!(
+            "cluster = {{ masters = {masters}, replicas-per-master = 1, formed = true, \
+             version = '{version}', zones = ['a', 'b', 'c'] }}\n\
+             config = {{ cluster-node-timeout = 5000, appendonly = true }}\n\
+             script.steps = [\n{}\n]\n",
+            lines.join(",\n")
+        )
+    }
+}
+
+impl Inputs {
+    fn create(size: Size) -> BenchResult<Inputs> {
+        let directory = TempDir::new()?;
+        let path = directory.path();
+        let scenario = size.scenario("'cluster info'");
+        fs::write(path.join("a.toml"), &scenario)?;
+        fs::write(path.join("failing.toml"), size.scenario("'expect 7000 is master'"))?;
+        sim(path, "test a.toml --update")?;
+
+        // The listing shows a master that has failed and has not been replaced.
+        let outage = "'on all config set cluster-replica-no-failover yes', 'kill 7002', 'wait 20s'";
+        fs::write(path.join("outage.toml"), size.scenario(&format!("{outage}, 'cluster nodes'")))?;
+        let transcript = sim(path, "run outage.toml")?;
+        let listing = transcript.lines().filter(|line| line.contains("connected"));
+        fs::write(path.join("nodes.txt"), Vec::from_iter(listing).join("\n"))?;
+        Ok(Inputs { directory, scenario, size })
+    }
+
+    fn request(&self, ask: &str) -> Value {
+        let text = &self.scenario;
+        let end = u64::from(self.size.seconds) * 1_000_000;
+        match ask {
+            "run" => json!({ "ask": ask, "name": "a.toml", "text": text }),
+            "messages" => json!({ "ask": ask, "text": text, "at": end }),
+            "causes" => json!({ "ask": ask, "text": text, "at": end, "effect": 1 }),
+            "act" => {
+                json!({ "ask": ask, "text": text, "at": end, "step": "kill 7001", "lasts": end })
+            }
+            "interpret" => json!({ "ask": ask, "text": text, "line": "get key:1" }),
+            "set" => json!({ "ask": ask, "text": text, "key": "seed", "value": "2" }),
+            _ => json!({ "ask": ask, "text": text }),
+        }
+    }
+
+    fn time_command(&self, command: &str) -> BenchResult<f64> {
+        best_seconds(|| sim(self.directory.path(), command).map(drop))
+    }
+
+    fn time_request(&self, ask: &str) -> BenchResult<f64> {
+        let request = self.request(ask).to_string();
+        best_seconds(|| {
+            let reply = handle_request(request.as_bytes());
+            if reply.starts_with(br#"{"mistakes""#) {
+                return Err(String::from_utf8_lossy(&reply).into());
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Runs a command and returns its output. A verdict such as a failed step is no error.
+fn sim(directory: &Path, command: &str) -> BenchResult<String> {
+    let args = shlex::split(command).ok_or("unbalanced quotes")?;
+    let program = env::var_os("SIM_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_sim").into());
+    let mut sim = Command::new(program);
+    let output = sim.args(args).current_dir(directory).stdin(Stdio::null()).output()?;
+    if !matches!(output.status.code(), Some(0 | 1 | 4)) {
+        return Err(format!("sim {command}: {}", String::from_utf8_lossy(&output.stderr)).into());
+    }
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+fn best_seconds(mut task: impl FnMut() -> BenchResult<()>) -> BenchResult<f64> {
+    let mut times = Vec::new();
+    while times.len() < REPETITIONS_MAX && times.iter().sum::<Duration>() < TIME_PER_TASK {
+        let watch = Stopwatch::start();
+        task()?;
+        times.push(watch.elapsed());
+    }
+    Ok(times.into_iter().min().unwrap_or_default().as_secs_f64())
+}
+
+fn print_row(name: &str, cells: impl Iterator<Item = String>) {
+    let cells = String::from_iter(cells.map(|cell| format!("{cell:>14}")));
+    println!("{name:<44.44}{cells}");
+}
+
+/// Prints the `seconds` of a task for each size, in units of the `plain` run.
+fn print_ratios(name: &str, seconds: &[f64], plain: &[f64]) {
+    let cell =
+        |(time, plain): (&f64, &f64)| format!("{:.1} ({:.1})", time / plain, time / seconds[0]);
+    print_row(name, seconds.iter().zip(plain).map(cell));
+}
+
+fn main() -> BenchResult<()> {
+    let filters = Vec::from_iter(env::args().skip(1).filter(|arg| !arg.starts_with("--")));
+    let is_selected =
+        |name: &str| filters.is_empty() || filters.iter().any(|filter| name.contains(filter));
+    let inputs =
+        SIZES.iter().map(|&(_, size)| Inputs::create(size)).collect::<BenchResult<Vec<_>>>()?;
+    let time_all = |time: &dyn Fn(&Inputs) -> BenchResult<f64>| {
+        inputs.iter().map(time).collect::<BenchResult<Vec<f64>>>()
+    };
+
+    let plain = time_all(&|inputs| inputs.time_command(COMMANDS[0]))?;
+    print_row("", SIZES.iter().map(|(name, _)| name.to_string()));
+    print_row("plain run, in ms", plain.iter().map(|time| format!("{:.0}", 1e3 * time)));
+    for command in COMMANDS.into_iter().filter(|command| is_selected(command)) {
+        print_ratios(command, &time_all(&|inputs| inputs.time_command(command))?, &plain);
+    }
+    for ask in REQUESTS {
+        let name = format!("playground: {ask}");
+        if is_selected(&name) {
+            print_ratios(&name, &time_all(&|inputs| inputs.time_request(ask))?, &plain);
+        }
+    }
+    for command in FIXED_COMMANDS.into_iter().filter(|command| is_selected(command)) {
+        print_ratios(command, &[inputs[0].time_command(command)?], &plain);
+    }
+    Ok(())
+}

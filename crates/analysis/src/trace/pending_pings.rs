@@ -1,0 +1,54 @@
+//! Finds the pings that are unanswered at the time of a playback.
+
+use std::collections::BTreeSet;
+
+use crate::trace::deliveries::UnansweredPeriod;
+use sim_core::{SharedSort, Time};
+use sim_engine::NodeNo;
+
+pub(super) struct PendingPingCursor<'s> {
+    /// In the order of their ends. Those that never end come last.
+    periods: &'s [UnansweredPeriod],
+    /// The indices of the periods that have not begun, latest first.
+    upcoming: Vec<usize>,
+    ended_count: usize,
+    /// The sender and the index of each current period.
+    current: BTreeSet<(NodeNo, usize)>,
+}
+
+impl<'s> PendingPingCursor<'s> {
+    pub(super) fn new(periods: &'s [UnansweredPeriod]) -> PendingPingCursor<'s> {
+        let mut upcoming = Vec::from_iter(0..periods.len());
+        upcoming.shared_sort_by(|&one, &other| periods[other].from.cmp(&periods[one].from));
+        PendingPingCursor { periods, upcoming, ended_count: 0, current: BTreeSet::new() }
+    }
+
+    /// Moves forwards to `now`.
+    pub(super) fn advance(&mut self, now: Time) {
+        while let Some(index) = self.upcoming.pop_if(|&mut index| self.periods[index].from <= now) {
+            self.current.insert((self.periods[index].node, index));
+        }
+        while let Some(period) = self.periods.get(self.ended_count)
+            && period.to.is_some_and(|to| to <= now)
+        {
+            self.current.remove(&(period.node, self.ended_count));
+            self.ended_count += 1;
+        }
+    }
+
+    pub(super) fn of_node(&self, node: NodeNo) -> impl Iterator<Item = &'s UnansweredPeriod> {
+        self.current.range((node, 0)..=(node, usize::MAX)).map(|&(_, index)| &self.periods[index])
+    }
+
+    /// Returns the current period that began first, among those that match.
+    pub(super) fn oldest(
+        &self,
+        matches: impl Fn(&UnansweredPeriod) -> bool,
+    ) -> Option<&'s UnansweredPeriod> {
+        let indices = self.current.iter().map(|&(_, index)| index);
+        let oldest = indices
+            .filter(|&index| matches(&self.periods[index]))
+            .min_by_key(|&index| (self.periods[index].from, index))?;
+        Some(&self.periods[oldest])
+    }
+}

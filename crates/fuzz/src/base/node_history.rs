@@ -1,0 +1,51 @@
+//! Records what a procedure does to each node. Nodes with different histories may differ in ways that
+//! their settings do not show, such as their users and their files.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sim_core::{Args, Ids};
+use sim_engine::{LinkKind, NodeNo, Observer, RecordPayload, Subscription, WorldRecord};
+use sim_node::clients::command::{is_query, spec_of};
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct NodeHistory {
+    restarts: u32,
+    /// The commands with side effects that clients have sent, except those that take keys.
+    commands: BTreeSet<Args>,
+    has_written_keys: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct NodeHistories(BTreeMap<NodeNo, NodeHistory>);
+
+impl NodeHistories {
+    /// Returns `None` if nothing was done to the node.
+    pub(crate) fn get(&self, node: NodeNo) -> Option<&NodeHistory> {
+        self.0.get(&node)
+    }
+}
+
+impl Observer for NodeHistories {
+    fn subscription(&self) -> Subscription {
+        Subscription { commands: true, faults: true, ..Subscription::default() }
+    }
+
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        match record.payload {
+            RecordPayload::Started { node, incarnation, .. } if incarnation > 0 => {
+                self.0.entry(node).or_default().restarts = incarnation;
+            }
+            RecordPayload::Command { node, kind: LinkKind::Client(_), args, .. }
+                if !is_query(args) =>
+            {
+                let history = self.0.entry(node).or_default();
+                if spec_of(args).is_some_and(|spec| spec.keys.first != 0) {
+                    history.has_written_keys = true;
+                } else {
+                    history.commands.insert(args.clone());
+                }
+            }
+            _ => {}
+        }
+    }
+}

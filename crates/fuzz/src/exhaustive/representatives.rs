@@ -1,0 +1,119 @@
+//! Keeps one of the faults that affect equivalent nodes.
+//!
+//! Two faults are equivalent if each stays within one shard, and the shards and the affected nodes have
+//! the same classes. A fault of several shards, such as the loss of a zone, is always kept.
+
+use std::collections::BTreeMap;
+
+use crate::base::topology::Topology;
+use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};
+use sim_engine::NodeNo;
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Representatives {
+    /// The indices of the losses that stand for others, in ascending order.
+    pub(super) losses: Vec<usize>,
+    /// The nodes of each domain that is left out, with those that are tried in its place.
+    pub(super) of_domain: BTreeMap<Vec<NodeNo>, Vec<NodeNo>>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ShardMember {
+    is_master: bool,
+    class: usize,
+    is_affected: bool,
+}
+
+impl Representatives {
+    /// Removes the `losses` that are equivalent to an earlier one. `classes` is indexed by node number.
+    pub(super) fn select(
+        losses: &mut Vec<SurvivalFault>,
+        topology: &Topology,
+        classes: &[usize],
+    ) -> Representatives {
+        let mut representatives = Representatives::default();
+        let mut first_of_class = BTreeMap::new();
+        for loss in std::mem::take(losses) {
+            let first = match affected_shard(&loss, topology, classes) {
+                Some(members) => {
+                    *first_of_class.entry((loss.kind, members)).or_insert(losses.len())
+                }
+                None => losses.len(),
+            };
+            let Some(tried) = losses.get(first) else {
+                losses.push(loss);
+                continue;
+            };
+            representatives.losses.push(first);
+            if loss.kind != SurvivalFaultKind::Partition {
+                representatives.of_domain.insert(loss.nodes, tried.nodes.clone());
+            }
+        }
+        representatives.losses.sort_unstable();
+        representatives.losses.dedup();
+        representatives
+    }
+}
+
+/// Returns the sorted members of the shard that has all nodes of `loss`, if there is one.
+fn affected_shard(
+    loss: &SurvivalFault,
+    topology: &Topology,
+    classes: &[usize],
+) -> Option<Vec<ShardMember>> {
+    let mut shards = topology.shards.iter();
+    let shard = shards.find(|shard| loss.nodes.iter().all(|node| shard.nodes.contains(node)))?;
+
+    let mut members = Vec::new();
+    for (position, node) in shard.nodes.iter().enumerate() {
+        members.push(ShardMember {
+            is_master: position == 0,
+            class: classes[node.index()],
+            is_affected: loss.nodes.contains(node),
+        });
+    }
+    members.sort_unstable();
+    Some(members)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the victims that remain in a cluster of the masters 0 to 2 and their replicas 3 to 5.
+    fn select(victims: &[&[u32]], classes: [usize; 6]) -> (Vec<Vec<u32>>, Representatives) {
+        let kill = |nodes: &&[u32]| SurvivalFault {
+            kind: SurvivalFaultKind::Kill,
+            nodes: nodes.iter().copied().map(NodeNo).collect(),
+            far_side: Vec::new(),
+        };
+        let mut losses = Vec::from_iter(victims.iter().map(kill));
+        let representatives =
+            Representatives::select(&mut losses, &Topology::uniform(3, 1), &classes);
+        let numbers = |loss: &SurvivalFault| loss.nodes.iter().map(|node| node.0).collect();
+        (losses.iter().map(numbers).collect(), representatives)
+    }
+
+    const EACH_NODE: [&[u32]; 6] = [&[0], &[1], &[2], &[3], &[4], &[5]];
+
+    #[test]
+    fn equal_shards_need_one_master_and_one_replica() {
+        let (kept, representatives) = select(&EACH_NODE, [0; 6]);
+        assert_eq!(kept, [[0], [3]]);
+        assert_eq!(representatives.losses, [0, 1]);
+        assert_eq!(representatives.of_domain[&vec![NodeNo(5)]], [NodeNo(3)]);
+    }
+
+    #[test]
+    fn an_unusual_replica_also_sets_its_master_apart() {
+        let (kept, _) = select(&EACH_NODE, [0, 0, 0, 0, 0, 1]);
+        assert_eq!(kept, [[0], [2], [3], [5]]);
+    }
+
+    #[test]
+    fn faults_of_several_shards_are_all_kept() {
+        let (kept, representatives) = select(&[&[0, 4], &[1, 5], &[2, 3]], [0; 6]);
+        assert_eq!(kept.len(), 3);
+        assert_eq!(representatives, Representatives::default());
+    }
+}
