@@ -156,6 +156,15 @@ pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
     )
 }
 
+/// Returns the plan of `file` with the first `count` steps of `shared` before its own, or `None` if
+/// that is invalid. Both must have the same nodes, and `file` must not need automatic waits.
+#[must_use]
+pub fn load_after_steps(shared: &Plan, count: usize, mut file: ScenarioFile) -> Option<Plan> {
+    let (mut source, mut errors) = (shared.source.clone(), Vec::new());
+    Imports::new(&NO_FILES, CredentialUse::Apply).resolve(&mut file, &mut source, &mut errors);
+    plan::build_after(&shared.steps[..count], file, source, errors)
+}
+
 /// Like [`load_without_credentials`], but takes the nodes and their data from an existing cluster.
 /// The script may be empty.
 ///

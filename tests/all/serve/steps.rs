@@ -222,7 +222,7 @@ mod wall_clock {
 
 #[test]
 fn steps_read_the_log_files() {
-    let mut served = serve(&[]);
+    let mut served = serve(&["--speed", "step"]);
     let port = served.port;
     for command in [format!("docker logs {port}"), format!("cat {port}/redis.log")] {
         let reply = served.sim(&format!("{command} | grep Ready"));

@@ -24,7 +24,7 @@ impl ParsedSetup {
 
     /// Returns the plan of the test case that continues with the script of `ending`, if it is valid.
     pub(crate) fn plan_with(&self, ending: ScenarioFile) -> Option<Plan> {
-        self.plan.with_other_ending(self.step_count, ending)
+        sim_scenario::load_after_steps(&self.plan, self.step_count, ending)
     }
 }
 

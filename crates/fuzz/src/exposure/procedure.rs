@@ -69,7 +69,7 @@ pub(super) struct ScriptCase {
 
 impl ScriptCase {
     pub(super) fn plan(&self, procedure: &Procedure<'_>) -> Option<Plan> {
-        procedure.plan.with_other_ending(self.step_count, self.ending.clone())
+        sim_scenario::load_after_steps(&procedure.plan, self.step_count, self.ending.clone())
     }
 
     pub(super) fn file(&self, procedure: &Procedure<'_>) -> ScenarioFile {
@@ -155,7 +155,7 @@ impl<'a> Procedure<'a> {
         // The loader rejects a script that ends with a delayed step, or leaves a workload unused.
         let mut lines = prefix.launch_lines.clone();
         lines.extend(self.final_lines(prefix));
-        self.plan.with_other_ending(prefix.step_count, self.ending(prefix, lines))
+        sim_scenario::load_after_steps(&self.plan, prefix.step_count, self.ending(prefix, lines))
     }
 
     /// Returns the scenario that injects a fault at a point, or only ends the script there.

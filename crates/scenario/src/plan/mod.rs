@@ -44,6 +44,7 @@ pub use crate::plan::warnings::checks_output;
 pub(crate) use nodes::listing_diagnostics;
 pub(crate) use nodes::roster;
 pub(crate) use script::split_sequences;
+pub(crate) use shared_steps::build_after;
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
