@@ -192,7 +192,7 @@ fn errors_point_at_the_text_that_the_user_wrote() {
 #[test]
 fn serve_gossips_no_foreign_address_to_a_real_server() {
     let mut command = sim_command();
-    command.args(["serve", "--port", "0", "--real", "127.0.0.1:22999"]);
+    command.args(["serve", "--port", "0", "--real", "127.0.0.1:20999"]);
     let output = command.args(["--set", "config.cluster-announce-ip=127.0.0.2", "--", "true"]);
     let output = output.output().unwrap();
     let errors = String::from_utf8(output.stderr).unwrap();
