@@ -38,7 +38,7 @@ pub fn describe(plan: &Plan, seed: Seed, failure: &Diagnostic, width: Width) -> 
     if is_explainable(plan, failure) { describe_run(plan, seed, width) } else { String::new() }
 }
 
-/// Like [`describe`], but needs one replay less. `sink` follows the progress of the others.
+/// Like [`describe`], but saves one replay. The others report their progress to `sink`.
 #[must_use]
 pub fn describe_ended_run(plan: &Plan, run: EndedRun, width: Width, sink: &mut dyn Sink) -> String {
     if !run.summary.failure.as_ref().is_some_and(|failure| is_explainable(plan, failure)) {

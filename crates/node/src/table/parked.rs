@@ -117,7 +117,7 @@ impl Table {
         Some(Redial { peer, link, port, position: position as u16 })
     }
 
-    /// Gives a parked peer its record back, so that its link can be changed.
+    /// Unparks one peer, so that its link can be changed.
     #[cold]
     pub(super) fn unpark(&mut self, ix: PeerIx) {
         self.parked.invalidate();

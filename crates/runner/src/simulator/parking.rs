@@ -1,4 +1,4 @@
-//! Decides from when a run may park its dead peers without any effect on its output.
+//! Decides when a run may start to park dead peers without changing its output.
 //!
 //! Parking changes the IDs of later links. These decide the source ports of clients, and the order in
 //! which a later fault affects connections. It therefore begins only after the last fault or operation.
