@@ -6,6 +6,7 @@ use std::io;
 use crate::cli::args::Color;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::lesson::transcript::LessonLog;
+use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::watch::{FramePrinter, PlayerExit, WatchedRun, interactive_height, play_in_lesson};
 use sim_analysis::report::LessonWriter;
 use sim_analysis::trace::Trace;
@@ -21,9 +22,13 @@ pub(super) fn demonstrate(
     color: Color,
     writer: &mut LessonWriter<'_>,
 ) -> CliResult<Summary> {
-    let mut log = LessonLog::new(plan);
-    let trace = Trace::with_deliveries(plan, &Options::default(), &mut log);
+    let progress = Progress::for_run(plan, None);
+    let mut sink = ProgressSink { sink: LessonLog::new(plan), progress: &progress };
+    let trace = Trace::with_deliveries(plan, &Options::default(), &mut sink);
+    let log = sink.sink;
     let run = WatchedRun::of(&trace);
+    drop(progress);
+
     if interactive_height().is_none() {
         print_key_frames(&run, &log, writer)?;
         return Ok(trace.summary.clone());

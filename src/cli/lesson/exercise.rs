@@ -1,6 +1,7 @@
 //! The exercises of a lesson: its goal and the experiments under "Try it".
 
 use std::io;
+use std::path::Path;
 
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::lesson::instructions::{
@@ -8,6 +9,7 @@ use crate::cli::lesson::instructions::{
 };
 use crate::cli::lesson::{LoadedLesson, loader};
 use crate::cli::load::name;
+use crate::cli::progress::Progress;
 use crate::cli::prompt::{Exercise, STOP_MARKER, StepRejection, current_attempt};
 use sim_analysis::lesson::{
     FINAL_WAIT_STEP, GoalResult, check_goal_with, demo_scenario, forbidden_step, line,
@@ -127,15 +129,28 @@ impl Exercise for LessonExercise<'_> {
     fn check(&self, lines: &[String], writer: &mut LessonWriter<'_>) -> CliResult<bool> {
         let Some(goal) = self.goal else { return Ok(false) };
         let scenario = self.scenario(lines, FINAL_WAIT_STEP).map_err(CliError::InvalidScenario)?;
-        let path = &self.lesson.path;
-        let result = check_goal_with(goal, &name(path), scenario.as_bytes(), &loader(path))
-            .map_err(CliError::InvalidScenario)?;
-        print_verdict(&result, writer)?;
-        Ok(matches!(result, GoalResult::Reached(_)))
+        check_attempt(goal, &self.lesson.path, scenario.as_bytes(), writer)
     }
 }
 
-pub(super) fn print_verdict(result: &GoalResult, writer: &mut LessonWriter<'_>) -> io::Result<()> {
+/// Runs the scenario of an attempt, prints the verdict, and returns true if it reaches the goal.
+/// The scenario refers to files relative to `path`.
+pub(super) fn check_attempt(
+    goal: &Goal,
+    path: &Path,
+    scenario: &[u8],
+    writer: &mut LessonWriter<'_>,
+) -> CliResult<bool> {
+    let progress = Progress::start(|_| "checking the goal".to_owned());
+    let result = check_goal_with(goal, &name(path), scenario, &loader(path))
+        .map_err(CliError::InvalidScenario)?;
+    drop(progress);
+
+    print_verdict(&result, writer)?;
+    Ok(matches!(result, GoalResult::Reached(_)))
+}
+
+fn print_verdict(result: &GoalResult, writer: &mut LessonWriter<'_>) -> io::Result<()> {
     match result {
         GoalResult::Reached(account) => {
             writer.paragraph("Goal reached.")?;

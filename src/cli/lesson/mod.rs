@@ -17,7 +17,7 @@ use crate::cli::args::{Color, LessonArgs, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::input::ScenarioFiles;
 use crate::cli::lesson::demonstration::demonstrate;
-use crate::cli::lesson::exercise::{LessonExercise, print_verdict};
+use crate::cli::lesson::exercise::{LessonExercise, check_attempt};
 use crate::cli::lesson::instructions::{to_script_steps, wrap};
 use crate::cli::lesson::pager::LessonPager;
 use crate::cli::lesson::statistics::print_statistics;
@@ -26,7 +26,7 @@ use crate::cli::new::write_new;
 use crate::cli::prompt::{ExercisePrompt, PromptExit, read_line};
 use crate::cli::terminal::width;
 use crate::cli::watch::interactive_height;
-use sim_analysis::lesson::{FINAL_WAIT_STEP, GoalResult, check_goal_with};
+use sim_analysis::lesson::FINAL_WAIT_STEP;
 use sim_analysis::report::LessonWriter;
 use sim_runner::report::{Width, shell};
 use sim_scenario::diagnostic::Rejected;
@@ -271,11 +271,6 @@ fn check(found: &LoadedLesson, file: &Path, writer: &mut LessonWriter<'_>) -> Cl
         let message = format!("lesson {} has no goal to reach", Escaped(&found.argument));
         return Err(CliError::usage(message, "this lesson ends with a question instead"));
     };
-    let result = check_goal_with(goal, &name(file), &text(file)?, &loader(file))
-        .map_err(CliError::InvalidScenario)?;
-    print_verdict(&result, writer)?;
-    Ok(match result {
-        GoalResult::Reached(_) => ExitStatus::Success,
-        GoalResult::NotReached(_) => ExitStatus::Failure,
-    })
+    let is_reached = check_attempt(goal, file, &text(file)?, writer)?;
+    Ok(if is_reached { ExitStatus::Success } else { ExitStatus::Failure })
 }

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 
 use crate::challenge::describe_nodes;
 use crate::cli::lesson::abridge;
+use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::prompt::LINE_DURATION_MAX;
 use crate::cli::watch::visible_moments;
 use sim_analysis::report::LessonWriter;
@@ -127,9 +128,11 @@ pub(super) struct ExerciseReplay {
 impl ExerciseReplay {
     /// Runs `plan` up to [`STOP_MARKER`]. Fails if the run ends before it gets there.
     pub(super) fn of(plan: &Plan, deadline: Option<Time>) -> Result<ExerciseReplay, StepRejection> {
-        let mut output = ExerciseOutput::default();
+        let progress = Progress::for_run(plan, deadline);
+        let mut sink = ProgressSink { sink: ExerciseOutput::default(), progress: &progress };
         let options = Options { until: deadline, ..Options::default() };
-        let trace = Trace::with_deliveries(plan, &options, &mut output);
+        let trace = Trace::with_deliveries(plan, &options, &mut sink);
+        let output = sink.sink;
         let Some(now) = output.marker_at else {
             return Err(match (trace.summary.ending, &trace.summary.failure) {
                 (Ending::Stopped, _) => StepRejection::Unfinished,

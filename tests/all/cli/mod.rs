@@ -5,6 +5,8 @@ mod encodings;
 mod file_access;
 mod flags;
 mod limits;
+#[cfg(unix)]
+mod progress;
 mod signals;
 
 use std::io::Read as _;

@@ -111,6 +111,8 @@ pub(super) struct ParsedCase {
     /// The scenario without its steps.
     pub(super) settings: ScenarioFile,
     pub(super) steps: Vec<ParsedStep>,
+    /// The number of steps at the start that no pass may change.
+    pub(super) fixed_steps: usize,
     pub(super) roster: Arc<NodeDirectory>,
 }
 
@@ -125,7 +127,7 @@ impl ParsedCase {
         for written in script {
             steps.push(ParsedStep::new(written.value, &mut directory, header.start));
         }
-        Some(ParsedCase { settings, steps, roster: Arc::new(directory) })
+        Some(ParsedCase { settings, steps, fixed_steps: 0, roster: Arc::new(directory) })
     }
 
     pub(super) fn file(&self) -> ScenarioFile {
@@ -160,10 +162,10 @@ impl ParsedCase {
         self.with_steps([&self.steps[..range.start], &self.steps[range.end..]].concat())
     }
 
-    /// Returns a copy in which `change` has edited the parsed entries before index `end`.
+    /// Returns a copy in which `change` has edited the entries from the fixed ones to index `end`.
     pub(super) fn map_entries(&self, end: usize, change: impl Fn(&mut Entry)) -> ParsedCase {
         let mut case = self.clone();
-        for step in &mut case.steps[..end] {
+        for step in &mut case.steps[self.fixed_steps..end] {
             let Some(mut entry) = step.entry.clone() else { continue };
             change(&mut entry);
             if step.entry.as_ref() != Some(&entry)
@@ -190,7 +192,7 @@ impl ParsedCase {
                 steps.push(changed);
             }
         }
-        Some(ParsedCase { settings, steps, roster: Arc::new(directory) })
+        Some(ParsedCase { settings, steps, roster: Arc::new(directory), ..*self })
     }
 
     /// Returns a copy with one step replaced, or `None` if the new step cannot be written as a
@@ -202,6 +204,7 @@ impl ParsedCase {
     }
 
     pub(super) fn with_steps(&self, steps: Vec<ParsedStep>) -> ParsedCase {
-        ParsedCase { settings: self.settings.clone(), steps, roster: Arc::clone(&self.roster) }
+        let roster = Arc::clone(&self.roster);
+        ParsedCase { settings: self.settings.clone(), steps, roster, ..*self }
     }
 }

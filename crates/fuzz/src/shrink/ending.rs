@@ -47,7 +47,7 @@ impl ScriptClock {
 }
 
 /// Returns the minimum time that a wait or a pattern of faults takes.
-fn running_time(step: &Step) -> Span {
+pub(super) fn running_time(step: &Step) -> Span {
     match step {
         Step::Wait(range) => range.low,
         Step::Pattern(Pattern::Flap { duration, .. } | Pattern::FlapPaths { duration, .. }) => {

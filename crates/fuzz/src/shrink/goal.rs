@@ -3,6 +3,7 @@
 use crate::causes::injected::InjectedBugs;
 use crate::faults::kind::FaultKind;
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
+use crate::shrink::idle;
 use crate::shrink::promise::PromiseGuard;
 use crate::trial;
 use crate::trial::signature::Signature;
@@ -25,6 +26,9 @@ pub(super) trait ShrinkCondition: Sync {
     fn allows(&self, _candidate: &ParsedCase, _current: &ParsedCase) -> bool {
         true
     }
+
+    /// Changes a candidate that has been allowed, before it runs.
+    fn adjust(&self, _candidate: &mut ParsedCase) {}
 
     /// Returns the failure of a candidate if it may replace the test case with the `current` one.
     fn check(
@@ -134,8 +138,6 @@ pub(crate) enum ShrinkScope {
     Schedule,
     /// Only faults are removed.
     Faults,
-    /// Only the generated steps change, which are all delayed. The user's setup may have faults too.
-    GeneratedFaults,
 }
 
 impl ShrinkScope {
@@ -171,7 +173,6 @@ impl ShrinkCondition for PredicateGoal<'_> {
             ShrinkScope::Script => false,
             ShrinkScope::Schedule => matches!(step.step(), Some(Step::Wait(_))),
             ShrinkScope::Faults => step.entry.as_ref().and_then(FaultKind::of_entry).is_none(),
-            ShrinkScope::GeneratedFaults => step.delay().is_none(),
         };
         candidate.steps.iter().filter(is_required).count()
             == current.steps.iter().filter(is_required).count()
@@ -179,5 +180,30 @@ impl ShrinkCondition for PredicateGoal<'_> {
 
     fn check(&self, candidate: &ParsedCase, _: &Plan, (): &()) -> Option<()> {
         (self.accepts)(&candidate.file()).then_some(())
+    }
+}
+
+/// A condition on a generated schedule, from which only delayed steps may be removed.
+pub(super) struct ScheduleGoal<'a> {
+    /// The time that a schedule needs after a fault starts or ends, to show the harm of that.
+    pub(super) gap_max: Span,
+    pub(super) accepts: &'a (dyn Fn(&Plan) -> bool + Sync),
+}
+
+impl ShrinkCondition for ScheduleGoal<'_> {
+    type Failure = ();
+
+    fn allows(&self, candidate: &ParsedCase, current: &ParsedCase) -> bool {
+        let immediate_steps =
+            |case: &ParsedCase| case.steps.iter().filter(|step| step.delay().is_none()).count();
+        immediate_steps(candidate) == immediate_steps(current)
+    }
+
+    fn adjust(&self, candidate: &mut ParsedCase) {
+        idle::trim_wait_for_faults(candidate, self.gap_max);
+    }
+
+    fn check(&self, _: &ParsedCase, plan: &Plan, (): &()) -> Option<()> {
+        (self.accepts)(plan).then_some(())
     }
 }

@@ -1,8 +1,10 @@
 //! The shrinking passes that remove idle time from a schedule of delayed steps.
 
+use std::ops::Range;
+
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::ending;
-use sim_core::Span;
+use sim_core::{SharedSort, Span};
 use sim_scenario::step::{Entry, Step};
 
 const SECOND: Span = Span::secs(1);
@@ -14,14 +16,19 @@ pub(super) fn truncation_candidates(case: &ParsedCase, at: Span) -> Vec<ParsedCa
     earlier.steps.retain(|step| step.delay().is_none_or(|delay| delay <= at));
 
     let end = Span((at + SECOND).0.next_multiple_of(SECOND.0));
-    let stopped = earlier.map_entries(ending::start(&earlier), |entry| {
-        if let Entry::Step { step, .. } = entry
-            && matches!(step, Step::Wait(range) if range.low > end)
-        {
-            *step = Step::wait(end);
-        }
-    });
-    vec![stopped, earlier]
+    vec![with_waits_at_most(&earlier, end), earlier]
+}
+
+/// Returns a candidate for each delayed step, without the other ones. The shortest comes first.
+pub(super) fn single_fault_candidates(case: &ParsedCase) -> Vec<ParsedCase> {
+    let is_delayed = |index: usize| case.steps[index].delay().is_some();
+    let mut candidates = Vec::new();
+    for kept in (0..case.steps.len()).filter(|&index| is_delayed(index)) {
+        let indices = (0..case.steps.len()).filter(|&index| index == kept || !is_delayed(index));
+        candidates.push(case.with_steps(indices.map(|index| case.steps[index].clone()).collect()));
+    }
+    candidates.shared_sort_by_key(faults_end);
+    candidates
 }
 
 /// Returns candidates in which the step at `index`, and everything after it, occurs sooner.
@@ -40,15 +47,60 @@ pub(super) fn earlier_start_candidates(case: &ParsedCase, index: usize) -> Vec<P
     candidates
 }
 
-/// Returns the latest start or end of a delayed step before `time`, or zero if there is none.
-fn last_event_before(case: &ParsedCase, time: Span) -> Span {
+/// Returns a copy of a generated schedule in which each time without a start or an end of a step is
+/// cut to about `gap_max`. That also shortens long faults.
+pub(super) fn with_short_gaps(case: &ParsedCase, gap_max: Span) -> ParsedCase {
+    let mut shorter = case.clone();
+    let mut busy_until = Span::ZERO;
+    let mut removed = Span::ZERO;
+    for event in scheduled_events(case) {
+        let excess = Span::secs(event.start.0.saturating_sub((busy_until + gap_max).0) / SECOND.0);
+        if excess > Span::ZERO {
+            shorter = shift_events(&shorter, Span(event.start.0 - removed.0), excess);
+            removed = removed + excess;
+        }
+        busy_until = busy_until.max(event.end);
+    }
+    shorter
+}
+
+/// Ends the wait of a generated schedule no later than `gap_max` after its last fault.
+pub(super) fn trim_wait_for_faults(case: &mut ParsedCase, gap_max: Span) {
+    let limit = Span((faults_end(case) + gap_max).0.next_multiple_of(SECOND.0));
+    *case = with_waits_at_most(case, limit);
+}
+
+fn faults_end(case: &ParsedCase) -> Span {
+    scheduled_events(case).iter().map(|event| event.end).max().unwrap_or_default()
+}
+
+fn with_waits_at_most(case: &ParsedCase, limit: Span) -> ParsedCase {
+    case.map_entries(ending::start(case), |entry| {
+        if let Entry::Step { step, .. } = entry
+            && matches!(step, Step::Wait(range) if range.low > limit)
+        {
+            *step = Step::wait(limit);
+        }
+    })
+}
+
+/// Returns the starts and ends of the delayed steps, in order. A pattern of faults is one long event.
+fn scheduled_events(case: &ParsedCase) -> Vec<Range<Span>> {
     let mut events = Vec::new();
     for step in &case.steps {
-        if let Some(Entry::Step { after: Some(start), duration, .. }) = step.entry {
-            events.extend([start, start + duration.unwrap_or(Span::ZERO)]);
+        if let Some(Entry::Step { after: Some(start), duration, ref step, .. }) = step.entry {
+            let end = start + duration.unwrap_or(Span::ZERO);
+            events.extend([start..start + ending::running_time(step), end..end]);
         }
     }
-    events.into_iter().filter(|&event| event < time).max().unwrap_or(Span::ZERO)
+    events.shared_sort_by_key(|event| event.start);
+    events
+}
+
+/// Returns the latest start or end of a delayed step before `time`, or zero if there is none.
+fn last_event_before(case: &ParsedCase, time: Span) -> Span {
+    let times = scheduled_events(case).into_iter().map(|event| event.start);
+    times.filter(|&event| event < time).max().unwrap_or(Span::ZERO)
 }
 
 /// Moves every event at or after `from` forward by `by`.
@@ -85,6 +137,25 @@ mod tests {
         let body = ["after 2s pause 7000 for 13s", "after 3500ms kill 7001 for 3s", "wait 15s"];
         assert_eq!(lines(&candidates[0]), [&body, &STEPS[3..]].concat());
         assert!(earlier_start_candidates(&candidates[0], 1).is_empty());
+    }
+
+    #[test]
+    fn long_gaps_are_shortened_but_not_the_setup_or_a_pattern() {
+        let schedule = |steps: &[&str]| {
+            let mut case = script(&[&["wait 300s"], steps, &STEPS[3..]].concat());
+            case.fixed_steps = 1;
+            let mut shorter = with_short_gaps(&case, Span::secs(10));
+            trim_wait_for_faults(&mut shorter, Span::secs(10));
+            assert_eq!(lines(&shorter)[0], "wait 300s");
+            lines(&shorter)[1..=steps.len()].join(", ")
+        };
+        assert_eq!(
+            schedule(&["after 30s pause 7000 for 100s", "after 35500ms kill 7001", "wait 200s"]),
+            "after 10s pause 7000 for 16s, after 15500ms kill 7001, wait 36s"
+        );
+
+        let unchanged = ["after 1s flap 7000 | rest every 1s for 40s", "wait 45s"];
+        assert_eq!(schedule(&unchanged), unchanged.join(", "));
     }
 
     #[test]

@@ -30,14 +30,22 @@ pub(crate) use goal::ShrinkScope;
 use crate::causes::injected::{InjectedBugs, Insight};
 use crate::causes::{self, ViolationCause, ViolationOrigin};
 use crate::shrink::candidate::ParsedCase;
-use crate::shrink::goal::{PredicateGoal, RunLength, ShrinkGoal};
+use crate::shrink::goal::{PredicateGoal, RunLength, ScheduleGoal, ShrinkGoal};
 use crate::shrink::search::ShrinkSearch;
 use crate::trial;
 use crate::trial::server_evidence::ServerEvidence;
 use crate::trial::signature::Signature;
+use sim_core::Span;
 use sim_engine::{Harm, Invariant};
+use sim_scenario::plan::Plan;
 use sim_scenario::step::{Entry, Step};
 use sim_scenario::{Located, ScenarioFile};
+
+/// The length, in node timeouts, to which the gaps of a schedule are shortened. It covers a failover,
+/// and the two timeouts for which a master stays marked as FAIL.
+const GAP_TIMEOUTS: u64 = 4;
+/// Some delays, such as that of a replica's migration, do not depend on the node timeout.
+const GAP_MIN: Span = Span::secs(10);
 
 /// The result of shrinking a test case.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -197,15 +205,22 @@ pub(crate) fn shrink_while(
     (search.case.file(), search.candidates_tried)
 }
 
-/// Removes and simplifies the faults of `file` while a predicate holds. The cluster, its clients and
-/// all other steps stay.
+/// Removes and simplifies the generated faults of `file` while a predicate holds. The cluster, its
+/// clients and the setup stay.
 pub(crate) fn shrink_faults(
     file: &ScenarioFile,
-    accepts: &(dyn Fn(&ScenarioFile) -> bool + Sync),
+    node_timeout: Span,
+    accepts: &(dyn Fn(&Plan) -> bool + Sync),
 ) -> ScenarioFile {
-    let Some(case) = ParsedCase::new(file) else { return file.clone() };
-    let goal = PredicateGoal { scope: ShrinkScope::GeneratedFaults, accepts };
-    let mut search = ShrinkSearch::new(case, (), goal);
+    let Some(mut case) = ParsedCase::new(file) else { return file.clone() };
+    // All generated steps are delayed, and the user's setup has no such step.
+    let Some(first_fault) = case.steps.iter().position(|step| step.delay().is_some()) else {
+        return file.clone();
+    };
+    case.fixed_steps = first_fault;
+
+    let gap_max = node_timeout.times(GAP_TIMEOUTS).max(GAP_MIN);
+    let mut search = ShrinkSearch::new(case, (), ScheduleGoal { gap_max, accepts });
     search.simplify_faults();
     search.case.file()
 }

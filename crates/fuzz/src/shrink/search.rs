@@ -6,7 +6,9 @@
 use std::collections::BTreeSet;
 
 use crate::shrink::candidate::ParsedCase;
-use crate::shrink::goal::{PredicateGoal, RunLength, ShrinkCondition, ShrinkGoal, ShrinkScope};
+use crate::shrink::goal::{
+    PredicateGoal, RunLength, ScheduleGoal, ShrinkCondition, ShrinkGoal, ShrinkScope,
+};
 use crate::shrink::{added_nodes, ending, idle, nodes, settings, targets, times};
 use crate::trial;
 use crate::trial::find_first::find_first;
@@ -127,14 +129,33 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
     }
 }
 
-impl ShrinkSearch<PredicateGoal<'_>> {
+impl ShrinkSearch<ScheduleGoal<'_>> {
+    /// Runs each pass once, starting with those that make later candidates cheaper.
     pub(super) fn simplify_faults(&mut self) {
+        self.shorten_gaps();
+        self.accept_first(idle::single_fault_candidates(&self.case));
         self.drop_steps(1);
+        self.halve_fault_nodes();
+        self.shorten_gaps();
         self.remove_idle_time();
         self.accept_first(times::rounded_candidates(&self.case, ending::start(&self.case)));
         self.remove_fault_nodes();
     }
 
+    /// Shortens the long gaps, and doubles their limit until the harm remains.
+    fn shorten_gaps(&mut self) {
+        loop {
+            let mut shorter = idle::with_short_gaps(&self.case, self.goal.gap_max);
+            self.goal.adjust(&mut shorter);
+            if shorter.steps == self.case.steps || self.accept_first(vec![shorter]) {
+                return;
+            }
+            self.goal.gap_max = self.goal.gap_max.times(2);
+        }
+    }
+}
+
+impl ShrinkSearch<PredicateGoal<'_>> {
     /// Runs each pass once, starting with those that make later candidates cheaper, and checks at
     /// most `budget` candidates. The result may not be minimal.
     pub(super) fn simplify_within_budget(&mut self, budget: usize) {
@@ -177,13 +198,21 @@ impl<G: ShrinkCondition> ShrinkSearch<G> {
     /// Removes the needless nodes from each fault, and writes its paths in their shortest form.
     /// Returns true if a node was removed.
     pub(super) fn remove_fault_nodes(&mut self) -> bool {
-        let mut is_smaller = false;
-        for index in 0..ending::start(&self.case) {
+        let mut is_smaller = self.halve_fault_nodes();
+        for index in self.case.fixed_steps..ending::start(&self.case) {
             while self.remove_nodes_at(index) {
                 is_smaller = true;
             }
         }
         self.accept_first(vec![targets::with_short_paths(&self.case)]);
+        is_smaller
+    }
+
+    fn halve_fault_nodes(&mut self) -> bool {
+        let mut is_smaller = false;
+        for index in self.case.fixed_steps..ending::start(&self.case) {
+            is_smaller |= self.accept_repeatedly(|case| targets::halved_candidates(case, index));
+        }
         is_smaller
     }
 
@@ -197,13 +226,13 @@ impl<G: ShrinkCondition> ShrinkSearch<G> {
     }
 
     fn remove_idle_time(&mut self) {
-        for index in 0..ending::start(&self.case) {
+        for index in self.case.fixed_steps..ending::start(&self.case) {
             self.accept_first(idle::earlier_start_candidates(&self.case, index));
         }
     }
 
     fn shorten_durations(&mut self) {
-        for index in 0..ending::start(&self.case) {
+        for index in self.case.fixed_steps..ending::start(&self.case) {
             self.accept_repeatedly(|case| times::simpler_durations_at(case, index));
         }
     }
@@ -213,7 +242,7 @@ impl<G: ShrinkCondition> ShrinkSearch<G> {
     fn drop_steps(&mut self, mut size: usize) -> bool {
         let original_count = self.case.steps.len();
         // The chunks before this index have been tried at the current size.
-        let mut first_untried = 0;
+        let mut first_untried = self.case.fixed_steps;
         while size > 0 {
             // No chunk may reach into the ending.
             let ending_start = ending::start(&self.case);
@@ -231,7 +260,7 @@ impl<G: ShrinkCondition> ShrinkSearch<G> {
                 first_untried = pairs.take_while(|(old, new)| old == new).count();
             } else {
                 size /= 2;
-                first_untried = 0;
+                first_untried = self.case.fixed_steps;
             }
         }
         self.case.steps.len() < original_count
@@ -260,6 +289,7 @@ impl<G: ShrinkCondition> ShrinkSearch<G> {
                 .collect();
         }
         candidates.retain(|candidate| self.goal.allows(candidate, &self.case));
+        candidates.iter_mut().for_each(|candidate| self.goal.adjust(candidate));
         let texts: Vec<(usize, String)> = candidates
             .iter()
             .map(|case| trial::text(&case.file()))

@@ -14,13 +14,31 @@ const GROUPS_MAX: usize = 12;
 
 /// Returns the groups of nodes that a candidate may remove from the fault at `index`.
 pub(super) fn removable_groups(case: &ParsedCase, index: usize) -> Vec<Vec<NodeNo>> {
-    let parsed = &case.steps[index];
-    let is_fault = parsed.entry.as_ref().and_then(FaultKind::of_entry).is_some();
-    let nodes = Vec::from_iter(parsed.step().map(affected_nodes).unwrap_or_default());
-    if !is_fault || nodes.len() < 2 {
+    let nodes = fault_nodes(case, index);
+    if nodes.len() < 2 {
         return Vec::new();
     }
     nodes.chunks(nodes.len().div_ceil(GROUPS_MAX)).map(<[NodeNo]>::to_vec).collect()
+}
+
+/// Returns candidates in which the fault at `index` has half of its nodes, if it has many. Most
+/// harm needs only one or two of them, and each run of a large cluster is expensive.
+pub(super) fn halved_candidates(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
+    let nodes = fault_nodes(case, index);
+    if nodes.len() <= GROUPS_MAX {
+        return Vec::new();
+    }
+
+    // Replicas have the higher numbers, and are needed less often.
+    let (lower, upper) = nodes.split_at(nodes.len() / 2);
+    [upper, lower].into_iter().filter_map(|half| without_nodes(case, index, half)).collect()
+}
+
+/// Returns the nodes that the step at `index` affects, if it is a fault.
+fn fault_nodes(case: &ParsedCase, index: usize) -> Vec<NodeNo> {
+    let parsed = &case.steps[index];
+    let is_fault = parsed.entry.as_ref().and_then(FaultKind::of_entry).is_some();
+    Vec::from_iter(parsed.step().filter(|_| is_fault).map(affected_nodes).unwrap_or_default())
 }
 
 fn affected_nodes(step: &Step) -> BTreeSet<NodeNo> {
@@ -77,7 +95,7 @@ pub(super) fn without_nodes(
 /// Returns a copy in which the paths of each fault have their shortest form.
 pub(super) fn with_short_paths(case: &ParsedCase) -> ParsedCase {
     let mut steps = case.steps.clone();
-    for parsed in &mut steps {
+    for parsed in &mut steps[case.fixed_steps..] {
         if let Some(Step::Faults(_) | Step::Pattern(_)) = parsed.step()
             && let Some(entry) = parsed.entry.clone()
             && let Some(short) = ParsedStep::of(entry, &case.roster)
@@ -92,7 +110,7 @@ pub(super) fn with_short_paths(case: &ParsedCase) -> ParsedCase {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shrink::tests::read;
+    use crate::shrink::tests::{read, read_on};
 
     fn candidates(line: &str) -> Vec<String> {
         let (case, _) = read(line);
@@ -100,6 +118,21 @@ mod tests {
             .into_iter()
             .filter_map(|removed| without_nodes(&case, 0, &removed));
         all.map(|case| case.steps[0].text().to_owned()).collect()
+    }
+
+    #[test]
+    fn only_a_fault_with_many_nodes_is_halved() {
+        let halves = |count: u32| {
+            let ports = Vec::from_iter((7000..7000 + count).map(|port| port.to_string()));
+            let (case, _) = read_on("masters = 20", &format!("kill {}", ports.join(" ")));
+            let candidates = halved_candidates(&case, 0);
+            Vec::from_iter(candidates.iter().map(|case| case.steps[0].text().to_owned()))
+        };
+        assert_eq!(halves(12), [""; 0]);
+        assert_eq!(
+            halves(13),
+            ["kill 7000 7001 7002 7003 7004 7005", "kill 7006 7007 7008 7009 7010 7011 7012"]
+        );
     }
 
     #[test]

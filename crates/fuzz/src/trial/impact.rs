@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::trial::{self, LoggedTrial};
+use crate::trial::{self, LoggedTrial, promise};
 use sim_core::{Span, Time};
 use sim_engine::LONG_STALL;
 use sim_scenario::plan::Plan;
@@ -36,8 +36,9 @@ impl ImpactKind {
         }
     }
 
-    /// Returns the size of this harm in a run of `plan`, if the run has it.
+    /// Returns the size of this harm in a run of `plan`, if the run has it. No `expect` step is checked.
     pub(crate) fn size_in(self, plan: &Plan) -> Option<u64> {
+        let plan = &promise::without_checks(plan);
         if self == ImpactKind::LostWrites {
             return lost_writes(&trial::run_case_with_log(plan));
         }

@@ -13,6 +13,7 @@ use crate::trial::signature::Signature;
 use crate::trial::{self, promise};
 use sim_core::Seed;
 use sim_engine::Invariant;
+use sim_scenario::plan::Plan;
 use sim_scenario::{Located, ScenarioFile, ScriptStep};
 
 /// A shrunk schedule, as the report shows it.
@@ -48,7 +49,8 @@ impl Campaign {
     /// Returns the shrunk scenario of an example, or `None` if the test case lacks that harm.
     #[must_use]
     pub fn example_scenario(&self, kind: ImpactKind, seed: Seed) -> Option<ScenarioFile> {
-        let (file, size) = self.shrunk_schedule(kind, seed)?;
+        let file = self.shrunk_schedule(kind, seed)?;
+        let size = kind.size_in(&trial::load(&file).ok()?)?;
         Some(self.with_failing_promise(file, kind, size).0)
     }
 
@@ -59,7 +61,7 @@ impl Campaign {
         kind: ImpactKind,
         seed: Seed,
     ) -> Option<(ImpactExample, Option<Finding>)> {
-        let (file, _) = self.shrunk_schedule(kind, seed)?;
+        let file = self.shrunk_schedule(kind, seed)?;
         let plan = trial::load(&file).ok()?;
         let run = trial::run_case_with_service(&promise::without_checks(&plan));
         let (_, size) =
@@ -94,19 +96,15 @@ impl Campaign {
         Some((example, finding))
     }
 
-    fn shrunk_schedule(&self, kind: ImpactKind, seed: Seed) -> Option<(ScenarioFile, u64)> {
-        let size_in =
-            |file: &ScenarioFile| kind.size_in(&promise::without_checks(&trial::load(file).ok()?));
+    fn shrunk_schedule(&self, kind: ImpactKind, seed: Seed) -> Option<ScenarioFile> {
         let file = self.generate_case(seed);
-        let original = size_in(&file)?;
+        let original = kind.size_in(&trial::load(&file).ok()?)?;
 
         // An outage would otherwise shrink to the blink that any restart has.
-        let timeout = self.base.as_ref()?.timeout().as_millis();
-        let least = if kind == ImpactKind::Outage { original.min(timeout) } else { 1 };
-        let is_accepted = |file: &ScenarioFile| size_in(file).is_some_and(|size| size >= least);
-        let shrunk = shrink::shrink_faults(&file, &is_accepted);
-        let size = size_in(&shrunk)?;
-        Some((shrunk, size))
+        let timeout = self.base.as_ref()?.timeout();
+        let least = if kind == ImpactKind::Outage { original.min(timeout.as_millis()) } else { 1 };
+        let is_accepted = |plan: &Plan| kind.size_in(plan).is_some_and(|size| size >= least);
+        Some(shrink::shrink_faults(&file, timeout, &is_accepted))
     }
 
     /// Replaces the check of the invariants with a promise that fails for the harm, if there is one.
