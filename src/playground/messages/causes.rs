@@ -60,8 +60,7 @@ pub(in crate::playground) fn chain(
         return Err(vec![PageError::plain(format!("the run has no event {event}"))]);
     }
 
-    let mut recorder = recorder.borrow_mut();
-    let mut messages = BTreeMap::from_iter(recorder.finish().into_iter().map(|it| (it.id, it)));
+    let recorder = recorder.borrow();
     let names = recorder.peer_names(world.ids());
     let timeline = Timeline::of(&trace);
     let graph = CausalGraph::of(&trace);
@@ -76,12 +75,15 @@ pub(in crate::playground) fn chain(
         let direct = graph.direct_causes(index).iter().filter_map(|cause| nearest.get(cause));
         let causes = BTreeSet::from_iter(direct.flatten().copied());
 
-        let id = event.kind.node().and_then(|node| recorder.message_handled_in(node, event.event));
-        let content = match id {
-            Some(id) => messages.remove(&id).map(|message| {
-                link_of_message.insert(id, links.len());
-                LinkContent::Message(Box::new(MessageRecord::of(message, &names)))
-            }),
+        let message =
+            event.kind.node().and_then(|node| recorder.message_handled_in(node, event.event));
+        let id = message.map(|message| message.borrow().id);
+        let content = match message.map(|message| message.borrow()) {
+            Some(message) if link_of_message.contains_key(&message.id) => None,
+            Some(message) => {
+                link_of_message.insert(message.id, links.len());
+                Some(LinkContent::Message(Box::new(MessageRecord::of(&message, &names))))
+            }
             None => describe(&trace, &timeline, index).map(LinkContent::Text),
         };
         let mut own = id.and_then(|id| link_of_message.get(&id).copied());

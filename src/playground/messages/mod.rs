@@ -93,7 +93,10 @@ pub(super) fn window(
         from: from.0,
         until: until.0,
         latency: plan.header.network.latency_high.0,
-        messages: messages.into_iter().map(|message| MessageRecord::of(message, &names)).collect(),
+        messages: messages
+            .iter()
+            .map(|message| MessageRecord::of(&message.borrow(), &names))
+            .collect(),
     })
 }
 
@@ -118,10 +121,10 @@ fn period(plan: &Plan) -> Span {
 }
 
 impl MessageRecord {
-    fn of(message: BusMessage, names: &PeerNames<'_>) -> MessageRecord {
+    fn of(message: &BusMessage, names: &PeerNames<'_>) -> MessageRecord {
         let mut gossip = Vec::new();
         let mut suspects = Vec::new();
-        for entry in &message.gossip {
+        for entry in message.gossip.iter() {
             gossip.push((names.of(entry.node), entry.flags.to_string()));
             if entry.flags.is_failing() {
                 suspects.push(names.of(entry.node));
@@ -136,10 +139,10 @@ impl MessageRecord {
             sent: message.sent.0,
             at: message.read_at().map(|at| at.0),
             is_lost: message.status == DeliveryStatus::Lost,
-            claims: describe_purpose(&message, names),
+            claims: describe_purpose(message, names),
             gossip,
             suspects,
-            changes: message.changes,
+            changes: message.changes.clone(),
         }
     }
 }

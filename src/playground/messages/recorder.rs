@@ -1,6 +1,8 @@
 //! Records bus messages, and the notices that each one causes on its receiver.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::playground::messages::PeerNames;
@@ -8,16 +10,17 @@ use crate::playground::messages::changes::ReceivedMessage;
 use sim_analysis::trace::InFlight;
 use sim_analysis::trace::format::DisplayNames;
 use sim_analysis::trace::formatter::EventFormatter;
-use sim_core::{Defects, EventId, Ids, NodeIx, SharedSort, SlotSet, Time};
+use sim_core::{Defects, EventId, Ids, NodeIx, SlotSet, Time};
 use sim_engine::{NodeNo, Observer, RecordPayload, Site, Subscription, View, WorldRecord};
-use sim_node::{Body, Epoch, Flags, Gossip, MessageType, Notice, Packet};
+use sim_node::{Body, Epoch, Flags, GossipSection, MessageType, Notice, Packet};
 use sim_scenario::NodeDirectory;
 use sim_scenario::plan::Plan;
 
 /// The number of messages that each node has sent, and has read, that are kept from before the window.
 const RECENT_MESSAGES: usize = 5;
-/// Old messages are discarded once there are this many more than twice those that were last kept.
-const SPARE_MESSAGES: usize = 1_024;
+
+/// A message is freed once it is neither in flight nor kept for a reply.
+pub(super) type SharedMessage = Rc<RefCell<BusMessage>>;
 
 #[derive(Debug)]
 pub(super) struct BusMessage {
@@ -32,7 +35,7 @@ pub(super) struct BusMessage {
     pub(super) current_epoch: Epoch,
     pub(super) config_epoch: Epoch,
     pub(super) slots: Arc<SlotSet>,
-    pub(super) gossip: Vec<Gossip>,
+    pub(super) gossip: GossipSection,
     pub(super) body: Body,
     pub(super) changes: Vec<String>,
 }
@@ -55,11 +58,26 @@ impl BusMessage {
 
 /// A message whose notices have not ended yet.
 struct OpenMessage {
-    id: u64,
+    message: SharedMessage,
     event: EventId,
     /// The end of a save of nodes.conf, which defers the remaining notices to a later event.
     saved_at: Option<Time>,
     notices: Vec<Notice>,
+}
+
+/// The last messages that a node has sent or read, ordered by that time and then by ID.
+#[derive(Clone, Default)]
+struct RecentMessages(Vec<((Time, u64), SharedMessage)>);
+
+impl RecentMessages {
+    fn add(&mut self, at: Time, message: &SharedMessage) {
+        let key = (at, message.borrow().id);
+        let index = self.0.partition_point(|(other, _)| *other < key);
+        self.0.insert(index, (key, Rc::clone(message)));
+        if self.0.len() > RECENT_MESSAGES {
+            self.0.remove(0);
+        }
+    }
 }
 
 pub(super) struct MessageRecorder {
@@ -72,14 +90,15 @@ pub(super) struct MessageRecorder {
     /// The node that has or had each ID.
     owners: BTreeMap<NodeIx, NodeNo>,
     next_id: u64,
-    messages: BTreeMap<u64, BusMessage>,
-    /// The number of messages that remained when old ones were last discarded.
-    retained_count: usize,
-    in_flight: InFlight<u64>,
-    open: BTreeMap<NodeNo, OpenMessage>,
-    /// The message that caused a node's notices in each event. If this is recorded, these messages
-    /// are never discarded.
-    handled: Option<BTreeMap<(NodeNo, EventId), u64>>,
+    in_flight: InFlight<SharedMessage>,
+    /// The messages that were sent or read from `from` on.
+    current: Vec<SharedMessage>,
+    /// For each node, the last messages before `from`.
+    last_sent: Vec<RecentMessages>,
+    last_read: Vec<RecentMessages>,
+    open: Vec<Option<OpenMessage>>,
+    /// The message that caused a node's notices in each event, if this is recorded.
+    handled: Option<BTreeMap<(NodeNo, EventId), SharedMessage>>,
 }
 
 impl MessageRecorder {
@@ -94,10 +113,11 @@ impl MessageRecorder {
             view: View::default(),
             owners: BTreeMap::new(),
             next_id: 0,
-            messages: BTreeMap::new(),
-            retained_count: 0,
             in_flight: InFlight::default(),
-            open: BTreeMap::new(),
+            current: Vec::new(),
+            last_sent: vec![RecentMessages::default(); plan.nodes.len()],
+            last_read: vec![RecentMessages::default(); plan.nodes.len()],
+            open: plan.nodes.iter().map(|_| None).collect(),
             handled: None,
         }
     }
@@ -110,23 +130,43 @@ impl MessageRecorder {
         }
     }
 
-    /// Returns the ID of the message that caused a node's notices in an event.
-    pub(super) fn message_handled_in(&self, node: NodeNo, event: EventId) -> Option<u64> {
-        self.handled.as_ref()?.get(&(node, event)).copied()
+    /// Returns the message that caused a node's notices in an event.
+    pub(super) fn message_handled_in(
+        &self,
+        node: NodeNo,
+        event: EventId,
+    ) -> Option<&SharedMessage> {
+        self.handled.as_ref()?.get(&(node, event))
     }
 
     pub(super) fn peer_names<'a>(&'a self, ids: &'a Ids) -> PeerNames<'a> {
         PeerNames { names: &self.names, owners: &self.owners, ids }
     }
 
-    /// Returns the messages in the order in which they were sent.
-    pub(super) fn finish(&mut self) -> Vec<BusMessage> {
-        self.discard_old();
-        std::mem::take(&mut self.messages).into_values().collect()
+    /// Returns the messages of the window and the last ones before it, in the order in which they
+    /// were sent.
+    pub(super) fn finish(&mut self) -> Vec<SharedMessage> {
+        let mut messages = std::mem::take(&mut self.current);
+        messages.extend(std::mem::take(&mut self.in_flight).into_values());
+        for recent in self.last_sent.drain(..).chain(self.last_read.drain(..)) {
+            messages.extend(recent.0.into_iter().map(|(_, message)| message));
+        }
+
+        let by_id = messages.into_iter().map(|message| {
+            let id = message.borrow().id;
+            (id, message)
+        });
+        BTreeMap::from_iter(by_id).into_values().collect()
     }
 
-    /// Returns the ID of the message if it is recorded.
-    fn send(&mut self, at: Time, from: NodeNo, to: NodeNo, packet: &Packet) -> Option<u64> {
+    /// Returns the message if it is recorded.
+    fn send(
+        &mut self,
+        at: Time,
+        from: NodeNo,
+        to: NodeNo,
+        packet: &Packet,
+    ) -> Option<SharedMessage> {
         // Publications take no part in the protocol, and a workload can send very many.
         if matches!(packet.body, Body::Publish { .. }) {
             return None;
@@ -137,10 +177,7 @@ impl MessageRecorder {
             return None;
         }
 
-        if self.messages.len() >= 2 * self.retained_count + SPARE_MESSAGES {
-            self.discard_old();
-        }
-        let message = BusMessage {
+        let message = Rc::new(RefCell::new(BusMessage {
             id,
             kind: packet.kind,
             from,
@@ -152,50 +189,39 @@ impl MessageRecorder {
             current_epoch: packet.current_epoch,
             config_epoch: packet.config_epoch,
             slots: Arc::clone(&packet.slots),
-            gossip: packet.gossip.iter().collect(),
+            gossip: packet.gossip.clone(),
             body: packet.body.clone(),
             changes: Vec::new(),
-        };
-        self.messages.insert(id, message);
-        Some(id)
-    }
-
-    /// Discards the messages whose flight has ended before the window, except for the most recent.
-    fn discard_old(&mut self) {
-        let from = self.from;
-        let sent = self.messages.values().map(|it| (it.from, it.sent, it.id));
-        let read = self.messages.values().filter_map(|it| Some((it.to, it.read_at()?, it.id)));
-        let mut recent =
-            [last_before(from, sent.collect()), last_before(from, read.collect())].concat();
-        recent.sort_unstable();
-
-        let causes = BTreeSet::from_iter(self.handled.iter().flat_map(BTreeMap::values));
-        self.messages.retain(|id, message| {
-            let is_current = match message.status {
-                DeliveryStatus::Pending => true,
-                DeliveryStatus::Read(at) => at >= from,
-                DeliveryStatus::Lost => message.sent >= from,
-            };
-            is_current || recent.binary_search(id).is_ok() || causes.contains(id)
-        });
-        self.retained_count = self.messages.len();
-    }
-
-    fn set_status(&mut self, id: Option<u64>, status: DeliveryStatus) {
-        if let Some(message) = id.and_then(|id| self.messages.get_mut(&id)) {
-            message.status = status;
+        }));
+        if at < self.from {
+            self.last_sent[from.index()].add(at, &message);
+        } else {
+            self.current.push(Rc::clone(&message));
         }
+        Some(message)
+    }
+
+    fn read(&mut self, node: NodeNo, message: SharedMessage, record: &WorldRecord<'_>) {
+        message.borrow_mut().status = DeliveryStatus::Read(record.at);
+        if record.at < self.from {
+            self.last_read[node.index()].add(record.at, &message);
+        } else if message.borrow().sent < self.from {
+            self.current.push(Rc::clone(&message));
+        }
+        self.open[node.index()] =
+            Some(OpenMessage { message, event: record.event, saved_at: None, notices: Vec::new() });
     }
 
     /// Returns the message that `node` is processing in a record, if any.
     fn open_message(&mut self, node: NodeNo, record: &WorldRecord<'_>) -> Option<&mut OpenMessage> {
-        let open = self.open.get_mut(&node)?;
+        let open = self.open[node.index()].as_mut()?;
         (open.event == record.event || open.saved_at == Some(record.at)).then_some(open)
     }
 
     /// Describes the notices that the last message to `node` has caused.
     fn close(&mut self, node: NodeNo, ids: &Ids) {
-        let Some(open) = self.open.remove(&node).filter(|open| !open.notices.is_empty()) else {
+        let Some(open) = self.open[node.index()].take().filter(|open| !open.notices.is_empty())
+        else {
             return;
         };
         let reception = ReceivedMessage {
@@ -206,19 +232,8 @@ impl MessageRecorder {
             names: self.peer_names(ids),
             formatter: EventFormatter::for_model(&self.names, &self.directory),
         };
-        let changes = reception.changes();
-        if let Some(message) = self.messages.get_mut(&open.id) {
-            message.changes = changes;
-        }
+        open.message.borrow_mut().changes = reception.changes();
     }
-}
-
-/// Returns the IDs of each node's last entries before a time.
-fn last_before(time: Time, mut entries: Vec<(NodeNo, Time, u64)>) -> Vec<u64> {
-    entries.retain(|&(_, at, _)| at < time);
-    entries.shared_sort_by_key(|&entry| entry);
-    let of_nodes = entries.chunk_by(|one, other| one.0 == other.0);
-    of_nodes.flat_map(|own| own.iter().rev().take(RECENT_MESSAGES)).map(|&(_, _, id)| id).collect()
 }
 
 impl Observer for MessageRecorder {
@@ -230,24 +245,20 @@ impl Observer for MessageRecorder {
         self.view.apply(&record.payload);
         match record.payload {
             RecordPayload::Sent { link, from, to: Some(Site::Node(to)), packet } => {
-                let sent = self.send(record.at, from, to, packet);
-                if let Some(id) = sent {
-                    self.in_flight.send(link, record.event, packet.kind, id);
+                if let Some(message) = self.send(record.at, from, to, packet) {
+                    self.in_flight.send(link, record.event, packet.kind, message);
                 }
             }
             RecordPayload::Lost { link, packet } => {
-                let id = self.in_flight.remove_lost(link, record.event, packet.kind);
-                self.set_status(id, DeliveryStatus::Lost);
+                if let Some(message) = self.in_flight.remove_lost(link, record.event, packet.kind) {
+                    message.borrow_mut().status = DeliveryStatus::Lost;
+                }
             }
             RecordPayload::Delivered { link, to, packet, .. } => {
                 self.close(to, ids);
-                let Some(id) = self.in_flight.deliver(link, record.cause, packet.kind) else {
-                    return;
-                };
-                self.set_status(Some(id), DeliveryStatus::Read(record.at));
-                let notices = Vec::new();
-                self.open
-                    .insert(to, OpenMessage { id, event: record.event, saved_at: None, notices });
+                if let Some(message) = self.in_flight.deliver(link, record.cause, packet.kind) {
+                    self.read(to, message, record);
+                }
             }
             RecordPayload::ConfigSaved { node, duration, .. } => {
                 if let Some(open) = self.open_message(node, record) {
@@ -257,15 +268,15 @@ impl Observer for MessageRecorder {
             // The notices that follow state the node's whole view, and are no changes.
             RecordPayload::Notice { node, notice: Notice::OwnId(id) } => {
                 self.owners.insert(id, node);
-                self.open.remove(&node);
+                self.open[node.index()] = None;
             }
             RecordPayload::Notice { node, notice: Notice::EndOfBatch } => self.close(node, ids),
             RecordPayload::Notice { node, notice } => {
                 let Some(open) = self.open_message(node, record) else { return };
                 open.notices.push(notice);
-                let id = open.id;
+                let message = Rc::clone(&open.message);
                 if let Some(handled) = &mut self.handled {
-                    handled.insert((node, record.event), id);
+                    handled.insert((node, record.event), message);
                 }
             }
             _ => {}

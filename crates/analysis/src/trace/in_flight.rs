@@ -39,7 +39,7 @@ impl<T> InFlight<T> {
         self.take(key, kind)
     }
 
-    pub(super) fn into_values(self) -> impl Iterator<Item = T> {
+    pub fn into_values(self) -> impl Iterator<Item = T> {
         self.messages.into_values().flatten().map(|(_, value)| value)
     }
 
