@@ -4,6 +4,7 @@ mod connect_timeout;
 mod databases;
 pub mod failing_imports;
 mod golden_logs;
+mod inbound_links;
 mod known_differences;
 mod mixed_releases;
 mod notifications;

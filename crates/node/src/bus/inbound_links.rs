@@ -103,6 +103,16 @@ impl InboundLinks {
 }
 
 impl Bus {
+    /// Returns true if a peer has a link to this node. Without the rules that track such links, the
+    /// outbound link stands for it.
+    pub(crate) fn has_inbound_link(&self, peer: PeerIx) -> bool {
+        if later::tracks_inbound_links(self) {
+            self.inbound_links.has_link(peer)
+        } else {
+            self.table.link(peer).is_some()
+        }
+    }
+
     /// Binds an inbound link of a settled cluster, which has already carried packets.
     pub(crate) fn init_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
         if later::tracks_inbound_links(self) {

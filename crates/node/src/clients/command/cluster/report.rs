@@ -89,14 +89,16 @@ fn metadata(call: &CommandCall<'_, '_>, node: PeerIx, preferred: EndpointKind) -
     Reply::map(fields)
 }
 
-/// Implements CLUSTER LINKS (Redis 7.0). Inbound links are not tracked per peer, so each one
-/// reports the creation time of the matching outbound link.
+/// Implements CLUSTER LINKS (Redis 7.0). An inbound link has no creation time of its own, so it
+/// reports that of the last outbound link.
 pub(super) fn links(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let table = &call.node.bus.table;
+    let bus = &call.node.bus;
     let mut links = Vec::new();
-    for &node in table.order().iter().filter(|&&node| table.link(node).is_some()) {
-        links.push(describe_link(call, node, "to"));
-        if !table.peer(node).data_received.is_never() {
+    for &node in bus.table.order() {
+        if bus.table.link(node).is_some() {
+            links.push(describe_link(call, node, "to"));
+        }
+        if bus.has_inbound_link(node) {
             links.push(describe_link(call, node, "from"));
         }
     }
