@@ -39,16 +39,31 @@ struct PossibleKey {
 struct PendingReads {
     /// The numbers of the candidates.
     changed: BTreeSet<usize>,
+    /// The number of reported changes, including those of other keys.
+    report_count: usize,
     is_replaced: bool,
     /// The state at the last sample.
-    load: Option<LoadState>,
+    dataset: Option<DatasetState>,
 }
 
-/// Values that change when a node loads a file, for which it reports no keys.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct LoadState {
+/// Shows the changes for which a node reports no keys, such as a load, or a flush by its master.
+#[derive(Debug, Clone, Copy)]
+struct DatasetState {
     pid: Option<u32>,
-    loaded_keys: Option<usize>,
+    is_loading: bool,
+    flush_count: u32,
+    key_count: usize,
+}
+
+impl PendingReads {
+    /// Returns true if the reported keys account for the change to the state `now`.
+    fn is_complete(&self, now: DatasetState) -> bool {
+        let Some(before) = self.dataset.filter(|_| !self.is_replaced) else { return false };
+        before.pid == now.pid
+            && before.is_loading == now.is_loading
+            && before.flush_count == now.flush_count
+            && before.key_count.abs_diff(now.key_count) <= self.report_count
+    }
 }
 
 /// Samples the values of candidate keys.
@@ -112,7 +127,9 @@ impl KeySampler {
     pub(super) fn record(&mut self, payload: &RecordPayload<'_>) {
         match *payload {
             RecordPayload::KeyChanged { node, key: Some(key) } => {
-                self.nodes[node.index()].changed.extend(self.numbers.get(key));
+                let pending = &mut self.nodes[node.index()];
+                pending.changed.extend(self.numbers.get(key));
+                pending.report_count += 1;
             }
             RecordPayload::KeyChanged { node, key: None } | RecordPayload::Started { node, .. } => {
                 self.nodes[node.index()].is_replaced = true;
@@ -136,13 +153,17 @@ impl KeySampler {
         for node in (0..self.nodes.len() as u32).map(NodeNo) {
             let pending = std::mem::take(&mut self.nodes[node.index()]);
             let Some(server) = world.node(node) else { continue };
-            let is_loading = server.is_loading() || !server.dataset_state().is_serving;
-            let loaded_keys = is_loading.then(|| server.keys.len());
-            let load = Some(LoadState { pid: world.pid(node), loaded_keys });
-            self.nodes[node.index()].load = load;
+            let dataset = DatasetState {
+                pid: world.pid(node),
+                is_loading: server.is_loading() || !server.dataset_state().is_serving,
+                flush_count: server.keys.flush_count,
+                key_count: server.keys.len(),
+            };
+            self.nodes[node.index()].dataset = Some(dataset);
 
+            let is_complete = pending.is_complete(dataset);
             let mut numbers = pending.changed;
-            if pending.is_replaced || pending.load != load {
+            if !is_complete {
                 numbers.extend(self.candidates.keys());
             }
             for number in numbers {
@@ -200,4 +221,41 @@ fn text(value: &Value) -> String {
         return text.into_owned();
     }
     text.chars().take(LENGTH_MAX).chain(['…']).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::trace::{RecordingOptions, Trace};
+    use sim_engine::NodeNo;
+    use sim_runner::{Options, Silence};
+
+    /// Returns the successive values of the key `b` on its master and on its replica.
+    fn values(steps: &[&str]) -> [String; 2] {
+        let steps = Vec::from_iter(steps.iter().flat_map(|&step| [step, "wait 300ms"]));
+        let text = format!(
+            "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\n\
+             script.steps = {steps:?}"
+        );
+        let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap();
+        let recording = RecordingOptions { samples_keys: true, ..RecordingOptions::default() };
+        let trace = Trace::with_options(&plan, &Options::default(), &recording, &mut Silence);
+
+        assert!(trace.key_samples.iter().all(|sample| sample.key == "b"));
+        [NodeNo(0), NodeNo(3)].map(|node| {
+            let samples = trace.key_samples.iter().filter(|sample| sample.node == node);
+            Vec::from_iter(samples.map(|sample| sample.value.as_deref().unwrap_or("-"))).join(" ")
+        })
+    }
+
+    #[test]
+    fn changes_are_sampled_even_if_no_command_names_the_key() {
+        let steps = ["set b 1 px 200", "set b 2", "get b", "on 7000 flushall", "sadd b 3"];
+        assert_eq!(values(&steps), ["1 - 2 - (set)"; 2]);
+    }
+
+    #[test]
+    fn a_restart_and_a_full_resync_restore_an_older_value() {
+        let steps = ["set b 1", "on 7000 save", "set b 2", "kill 7000", "start 7000", "wait 9s"];
+        assert_eq!(values(&steps), ["1 2 1"; 2]);
+    }
 }
