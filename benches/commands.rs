@@ -7,7 +7,8 @@
 //! The first column has a small scenario, and each of the others one that is ten times as large in one
 //! dimension. A cell shows the time in plain runs, and in brackets the growth over the small scenario.
 //! An argument selects the tasks whose names contain it. `SIM_VERSION` selects the simulated version,
-//! and `SIM_BINARY` another build for the commands.
+//! and `SIM_BINARY` another build for the commands. `sim verify` is timed if `REAL_SERVER` names a
+//! `redis-server`. `sim serve` needs the ports from 6999 to 7119.
 
 use std::error::Error;
 use std::path::Path;
@@ -20,13 +21,19 @@ use serde_json::{Value, json};
 use sim_runner::Stopwatch;
 use tempfile::TempDir;
 
+/// The same allocator as the `sim` executable.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 type BenchResult<T> = Result<T, Box<dyn Error>>;
 
-/// A task is repeated until it has taken this long, and its best time counts.
+/// A task and the plain run take turns for this long, and the best time of each counts.
 const TIME_PER_TASK: Duration = Duration::from_secs(2);
 const REPETITIONS_MAX: usize = 7;
 /// The virtual seconds from one fault to the next.
 const FAULT_INTERVAL: u32 = 12;
+/// In a larger cluster, the playground only requests the messages of the selected node.
+const DART_NODES_MAX: u32 = 12;
 
 #[derive(Clone, Copy)]
 struct Size {
@@ -47,9 +54,10 @@ const SIZES: [(&str, Size); 6] = [
     ("faults", Size { faults: 10 * SMALL.faults, ..SMALL }),
 ];
 
-/// The commands that read a scenario or its listing. The first is the plain run.
-const COMMANDS: [&str; 16] = [
-    "run a.toml",
+const PLAIN_RUN: &str = "run a.toml";
+
+/// The commands that read a scenario, its listing or its logs.
+const COMMANDS: [&str; 17] = [
     "run a.toml --format json",
     "run failing.toml",
     "test a.toml",
@@ -61,13 +69,15 @@ const COMMANDS: [&str; 16] = [
     "page a.toml -o a.html",
     "graph a.toml",
     "sweep a.toml --seeds 1..5 -j1",
-    "fuzz a.toml --seeds 1..5 --for 1m -j1",
+    "fuzz a.toml --seeds 1..5 -j1",
     "fuzz a.toml --survive=zone --runs 1 -j1",
     "whatif nodes.txt 'kill 7001' --runs 5 -j1",
     "diagnose nodes.txt",
+    "diagnose all.log",
+    "serve a.toml -- true",
 ];
 
-/// The commands whose input is built in. `verify` and `serve` have benchmarks of their own.
+/// The commands whose input is built in.
 const FIXED_COMMANDS: [&str; 10] = [
     "lesson 1",
     "challenge 1 'kill 7000'",
@@ -88,6 +98,12 @@ struct Inputs {
     directory: TempDir,
     scenario: String,
     size: Size,
+}
+
+/// The best times of a task, and of the plain runs beside it, in seconds.
+struct Timing {
+    task: f64,
+    plain: f64,
 }
 
 impl Size {
@@ -125,6 +141,7 @@ impl Inputs {
         fs::write(path.join("a.toml"), &scenario)?;
         fs::write(path.join("failing.toml"), size.scenario("'expect 7000 is master'"))?;
         sim(path, "test a.toml --update")?;
+        fs::write(path.join("all.log"), sim(path, "run a.toml --log all")?)?;
 
         // The listing shows a master that has failed and has not been replaced.
         let outage = "'on all config set cluster-replica-no-failover yes', 'kill 7002', 'wait 20s'";
@@ -140,7 +157,10 @@ impl Inputs {
         let end = u64::from(self.size.seconds) * 1_000_000;
         match ask {
             "run" => json!({ "ask": ask, "name": "a.toml", "text": text }),
-            "messages" => json!({ "ask": ask, "text": text, "at": end }),
+            "messages" => {
+                let node = (self.size.nodes > DART_NODES_MAX).then_some(0);
+                json!({ "ask": ask, "text": text, "at": end, "node": node })
+            }
             "causes" => json!({ "ask": ask, "text": text, "at": end, "effect": 1 }),
             "act" => {
                 json!({ "ask": ask, "text": text, "at": end, "step": "kill 7001", "lasts": end })
@@ -151,19 +171,34 @@ impl Inputs {
         }
     }
 
-    fn time_command(&self, command: &str) -> BenchResult<f64> {
-        best_seconds(|| sim(self.directory.path(), command).map(drop))
+    fn time_command(&self, command: &str) -> BenchResult<Timing> {
+        self.time(|| sim(self.directory.path(), command).map(drop))
     }
 
-    fn time_request(&self, ask: &str) -> BenchResult<f64> {
+    fn time_request(&self, ask: &str) -> BenchResult<Timing> {
         let request = self.request(ask).to_string();
-        best_seconds(|| {
+        self.time(|| {
             let reply = handle_request(request.as_bytes());
             if reply.starts_with(br#"{"mistakes""#) {
                 return Err(String::from_utf8_lossy(&reply).into());
             }
             Ok(())
         })
+    }
+
+    /// Alternates between the plain run and `task`, so that a busy machine slows down both.
+    fn time(&self, task: impl Fn() -> BenchResult<()>) -> BenchResult<Timing> {
+        let plain_run = || sim(self.directory.path(), PLAIN_RUN).map(drop);
+        let watch = Stopwatch::start();
+        let mut best = Timing { task: f64::INFINITY, plain: seconds(plain_run)? };
+        for _ in 0..REPETITIONS_MAX {
+            best.task = best.task.min(seconds(&task)?);
+            best.plain = best.plain.min(seconds(plain_run)?);
+            if watch.elapsed() > TIME_PER_TASK {
+                break;
+            }
+        }
+        Ok(best)
     }
 }
 
@@ -179,14 +214,10 @@ fn sim(directory: &Path, command: &str) -> BenchResult<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-fn best_seconds(mut task: impl FnMut() -> BenchResult<()>) -> BenchResult<f64> {
-    let mut times = Vec::new();
-    while times.len() < REPETITIONS_MAX && times.iter().sum::<Duration>() < TIME_PER_TASK {
-        let watch = Stopwatch::start();
-        task()?;
-        times.push(watch.elapsed());
-    }
-    Ok(times.into_iter().min().unwrap_or_default().as_secs_f64())
+fn seconds(task: impl Fn() -> BenchResult<()>) -> BenchResult<f64> {
+    let watch = Stopwatch::start();
+    task()?;
+    Ok(watch.elapsed().as_secs_f64())
 }
 
 fn print_row(name: &str, cells: impl Iterator<Item = String>) {
@@ -194,11 +225,12 @@ fn print_row(name: &str, cells: impl Iterator<Item = String>) {
     println!("{name:<44.44}{cells}");
 }
 
-/// Prints the `seconds` of a task for each size, in units of the `plain` run.
-fn print_ratios(name: &str, seconds: &[f64], plain: &[f64]) {
-    let cell =
-        |(time, plain): (&f64, &f64)| format!("{:.1} ({:.1})", time / plain, time / seconds[0]);
-    print_row(name, seconds.iter().zip(plain).map(cell));
+/// Prints the time of a task for each size, in plain runs and relative to the first size.
+fn print_ratios(name: &str, timings: &[Timing]) {
+    let cell = |Timing { task, plain }: &Timing| {
+        format!("{:.1} ({:.1})", task / plain, task / timings[0].task)
+    };
+    print_row(name, timings.iter().map(cell));
 }
 
 fn main() -> BenchResult<()> {
@@ -207,24 +239,35 @@ fn main() -> BenchResult<()> {
         |name: &str| filters.is_empty() || filters.iter().any(|filter| name.contains(filter));
     let inputs =
         SIZES.iter().map(|&(_, size)| Inputs::create(size)).collect::<BenchResult<Vec<_>>>()?;
-    let time_all = |time: &dyn Fn(&Inputs) -> BenchResult<f64>| {
-        inputs.iter().map(time).collect::<BenchResult<Vec<f64>>>()
+    let time_all = |time: &dyn Fn(&Inputs) -> BenchResult<Timing>| {
+        inputs.iter().map(time).collect::<BenchResult<Vec<Timing>>>()
     };
 
-    let plain = time_all(&|inputs| inputs.time_command(COMMANDS[0]))?;
+    // The ratios of the plain run to itself show the noise.
+    let plain = time_all(&|inputs| inputs.time_command(PLAIN_RUN))?;
     print_row("", SIZES.iter().map(|(name, _)| name.to_string()));
-    print_row("plain run, in ms", plain.iter().map(|time| format!("{:.0}", 1e3 * time)));
+    print_row("plain run, in ms", plain.iter().map(|timing| format!("{:.0}", 1e3 * timing.plain)));
+    print_ratios(PLAIN_RUN, &plain);
+
     for command in COMMANDS.into_iter().filter(|command| is_selected(command)) {
-        print_ratios(command, &time_all(&|inputs| inputs.time_command(command))?, &plain);
+        print_ratios(command, &time_all(&|inputs| inputs.time_command(command))?);
     }
     for ask in REQUESTS {
         let name = format!("playground: {ask}");
         if is_selected(&name) {
-            print_ratios(&name, &time_all(&|inputs| inputs.time_request(ask))?, &plain);
+            print_ratios(&name, &time_all(&|inputs| inputs.time_request(ask))?);
         }
     }
     for command in FIXED_COMMANDS.into_iter().filter(|command| is_selected(command)) {
-        print_ratios(command, &[inputs[0].time_command(command)?], &plain);
+        print_ratios(command, &[inputs[0].time_command(command)?]);
+    }
+
+    // Real servers take most of this time, and many minutes with the larger scenarios.
+    let verify = "verify a.toml --runs 1 -j1";
+    if let Some(server) = env::var_os("REAL_SERVER").filter(|_| is_selected(verify)) {
+        let server = server.to_string_lossy();
+        let command = format!("{verify} --server {}", shlex::try_quote(&server)?);
+        print_ratios(verify, &[inputs[0].time_command(&command)?]);
     }
     Ok(())
 }
