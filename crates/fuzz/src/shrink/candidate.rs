@@ -113,6 +113,8 @@ pub(super) struct ParsedCase {
     pub(super) steps: Vec<ParsedStep>,
     /// The number of steps at the start that no pass may change.
     pub(super) fixed_steps: usize,
+    /// The number of steps in the ending, if the case was generated with a known one.
+    pub(super) ending_len: Option<usize>,
     pub(super) roster: Arc<NodeDirectory>,
 }
 
@@ -127,7 +129,8 @@ impl ParsedCase {
         for written in script {
             steps.push(ParsedStep::new(written.value, &mut directory, header.start));
         }
-        Some(ParsedCase { settings, steps, fixed_steps: 0, roster: Arc::new(directory) })
+        let roster = Arc::new(directory);
+        Some(ParsedCase { settings, steps, fixed_steps: 0, ending_len: None, roster })
     }
 
     pub(super) fn file(&self) -> ScenarioFile {

@@ -62,6 +62,9 @@ pub(super) fn running_time(step: &Step) -> Span {
 
 /// Returns the index of the first step of the ending.
 pub(super) fn start(case: &ParsedCase) -> usize {
+    if let Some(len) = case.ending_len {
+        return case.steps.len() - len;
+    }
     let is_stop = |step: &ParsedStep| matches!(step.step(), Some(Step::StopWorkload(_)));
     let end = final_wait(case).unwrap_or_else(|| first_check(case));
     case.steps[..end].iter().rposition(|step| !is_stop(step)).map_or(0, |last| last + 1)

@@ -29,7 +29,7 @@ pub(crate) use goal::ShrinkScope;
 
 use crate::causes::injected::{InjectedBugs, Insight};
 use crate::causes::{self, ViolationCause, ViolationOrigin};
-use crate::shrink::candidate::ParsedCase;
+use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::shrink::goal::{PredicateGoal, RunLength, ScheduleGoal, ShrinkGoal};
 use crate::shrink::search::ShrinkSearch;
 use crate::trial;
@@ -206,18 +206,20 @@ pub(crate) fn shrink_while(
 }
 
 /// Removes and simplifies the generated faults of `file` while a predicate holds. The cluster, its
-/// clients and the setup stay.
+/// clients, the setup and the ending stay.
 pub(crate) fn shrink_faults(
     file: &ScenarioFile,
     node_timeout: Span,
     accepts: &(dyn Fn(&Plan) -> bool + Sync),
 ) -> ScenarioFile {
     let Some(mut case) = ParsedCase::new(file) else { return file.clone() };
-    // All generated steps are delayed, and the user's setup has no such step.
-    let Some(first_fault) = case.steps.iter().position(|step| step.delay().is_some()) else {
-        return file.clone();
-    };
+
+    // Only the generated faults are delayed. The wait for them comes next, and then the ending.
+    let is_delayed = |step: &ParsedStep| step.delay().is_some();
+    let Some(first_fault) = case.steps.iter().position(is_delayed) else { return file.clone() };
+    let later_steps = case.steps.iter().rev().take_while(|step| !is_delayed(step)).count();
     case.fixed_steps = first_fault;
+    case.ending_len = later_steps.checked_sub(1);
 
     let gap_max = node_timeout.times(GAP_TIMEOUTS).max(GAP_MIN);
     let mut search = ShrinkSearch::new(case, (), ScheduleGoal { gap_max, accepts });
@@ -257,7 +259,6 @@ fn narrow_to_invariant(case: &mut ParsedCase, target: &Signature) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shrink::candidate::ParsedStep;
 
     /// Parses a step for a cluster of three masters and three replicas.
     pub(crate) fn read(line: &str) -> (ParsedCase, ParsedStep) {
@@ -301,6 +302,26 @@ mod tests {
             let (shrunk, _) = shrink_while(&file, ShrinkScope::Faults, budget, &has_pause);
             assert_eq!(lines(&ParsedCase::new(&shrunk).unwrap()), steps[removed..]);
             assert_eq!(shrunk.workload, file.workload);
+        }
+    }
+
+    #[test]
+    fn a_schedule_keeps_its_setup_its_ending_and_the_length_that_it_needs() {
+        let setup = ["wait 25500ms"];
+        let ending = ["stop workload w", "wait 90s", "cluster info", "expect output contains ok"];
+        let schedule = ["after 9s kill 7000 for 1s", "after 30s pause 7002 for 200s", "wait 230s"];
+        let file = script(&[&setup[..], &schedule, &ending].concat()).file();
+
+        for (least, pause, wait) in [(5, "10s", "11s"), (30, "40s", "41s")] {
+            let has_long_fault = |plan: &Plan| {
+                plan.steps.iter().any(|planned| planned.duration >= Some(Span::secs(least)))
+            };
+            let shrunk = shrink_faults(&file, Span::secs(2), &has_long_fault);
+            let schedule = [&format!("after 1s pause 7002 for {pause}"), &format!("wait {wait}")];
+            assert_eq!(
+                lines(&ParsedCase::new(&shrunk).unwrap()),
+                [&setup[..], &schedule.map(String::as_str), &ending].concat()
+            );
         }
     }
 

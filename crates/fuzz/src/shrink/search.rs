@@ -289,7 +289,9 @@ impl<G: ShrinkCondition> ShrinkSearch<G> {
                 .collect();
         }
         candidates.retain(|candidate| self.goal.allows(candidate, &self.case));
-        candidates.iter_mut().for_each(|candidate| self.goal.adjust(candidate));
+        for candidate in &mut candidates {
+            self.goal.adjust(candidate);
+        }
         let texts: Vec<(usize, String)> = candidates
             .iter()
             .map(|case| trial::text(&case.file()))
