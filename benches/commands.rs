@@ -4,8 +4,8 @@
 //! cargo bench --bench commands [-- NAME...]
 //! ```
 //!
-//! The first column has a small scenario, and each of the others one that is ten times as large in one
-//! dimension. A cell shows the time in plain runs, and in brackets the growth over the small scenario.
+//! The first column uses a small scenario. Each other column scales one of its dimensions by ten.
+//! A cell shows the time in plain runs, and in brackets the growth over the small scenario.
 //! An argument selects the tasks whose names contain it. `SIM_VERSION` selects the simulated version,
 //! and `SIM_BINARY` another build for the commands. `sim verify` is timed if `REAL_SERVER` names a
 //! `redis-server`. `sim serve` needs the ports from 6999 to 7119.

@@ -156,8 +156,10 @@ pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
     )
 }
 
-/// Returns the plan of `file` with the first `count` steps of `shared` before its own, or `None` if
-/// that is invalid. Both must have the same nodes, and `file` must not need automatic waits.
+/// Builds a plan that runs the first `count` steps of `shared` and then the script of `file`.
+/// Returns `None` if the plan is invalid.
+///
+/// Both scenarios must have the same nodes, and `file` must not need automatic waits.
 #[must_use]
 pub fn load_after_steps(shared: &Plan, count: usize, mut file: ScenarioFile) -> Option<Plan> {
     let (mut source, mut errors) = (shared.source.clone(), Vec::new());

@@ -1,8 +1,8 @@
 //! Lets the nodes of a large cluster redial their dead peers without an event for each attempt.
 //!
 //! Before a cron run, a node *parks* its unlinked peers if all their ports are closed. It then dials
-//! them with a single [`Effect::Redial`]. The time of a refusal is a function of the pair and the
-//! time, so the world computes it only if the node gets another input within a round trip.
+//! them with a single [`Effect::Redial`]. The delay of a refusal depends only on the two nodes and
+//! the dial time, so the world computes it lazily, if the node gets another input within a round trip.
 //!
 //! Anything that could give a refusal a consequence unparks the peers first: a fault, a new
 //! listener, or a node that blocks or broadcasts. The attempts in flight then become the

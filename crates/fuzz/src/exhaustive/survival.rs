@@ -36,7 +36,7 @@ const FIRST_PROCEDURE_CASE: u64 = 100_000;
 /// The same if equivalent nodes are tried once.
 const FIRST_CASE_WITH_REPRESENTATIVES: u64 = 200_000;
 
-/// Whether a search tries the faults of equivalent shards once.
+/// Whether faults on equivalent shards are merged into one test case.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EquivalentFaults {
     Merged,
@@ -253,8 +253,8 @@ impl SurvivalSearch {
         self.representatives.of_domain.get(domain).map_or(domain, Vec::as_slice)
     }
 
-    /// Returns the number of test cases that each of `--runs` adds: one for every loss, followed by a
-    /// second one for each representative.
+    /// Returns the number of test cases per run: one for each loss, plus an extra one for each
+    /// representative.
     pub(super) fn cases_per_run(&self) -> u64 {
         (self.losses.len() + self.representatives.losses.len()) as u64
     }

@@ -185,7 +185,7 @@ impl ShrinkCondition for PredicateGoal<'_> {
 
 /// A condition on a generated schedule, from which only delayed steps may be removed.
 pub(super) struct ScheduleGoal<'a> {
-    /// The time that a schedule needs after a fault starts or ends, to show the harm of that.
+    /// The longest gap to keep after a fault starts or ends.
     pub(super) gap_max: Span,
     pub(super) accepts: &'a (dyn Fn(&Plan) -> bool + Sync),
 }

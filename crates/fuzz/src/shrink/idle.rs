@@ -47,8 +47,8 @@ pub(super) fn earlier_start_candidates(case: &ParsedCase, index: usize) -> Vec<P
     candidates
 }
 
-/// Returns a copy of a generated schedule in which each time without a start or an end of a step is
-/// cut to about `gap_max`. That also shortens long faults.
+/// Returns a copy of a generated schedule with at most about `gap_max` between consecutive starts
+/// and ends of faults. This also shortens long faults.
 pub(super) fn with_short_gaps(case: &ParsedCase, gap_max: Span) -> ParsedCase {
     let mut shorter = case.clone();
     let mut busy_until = Span::ZERO;

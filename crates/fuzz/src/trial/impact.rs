@@ -36,7 +36,7 @@ impl ImpactKind {
         }
     }
 
-    /// Returns the size of this harm in a run of `plan`, if the run has it. No `expect` step is checked.
+    /// Runs `plan` without its `expect` steps, and returns the size of this harm if it occurs.
     pub(crate) fn size_in(self, plan: &Plan) -> Option<u64> {
         let plan = &promise::without_checks(plan);
         if self == ImpactKind::LostWrites {

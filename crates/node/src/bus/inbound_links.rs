@@ -103,8 +103,8 @@ impl InboundLinks {
 }
 
 impl Bus {
-    /// Returns true if a peer has a link to this node. Without the rules that track such links, the
-    /// outbound link stands for it.
+    /// Returns true if a peer has an open link to this node. If no rule tracks inbound links, this
+    /// falls back to the state of the outbound link.
     pub(crate) fn has_inbound_link(&self, peer: PeerIx) -> bool {
         if later::tracks_inbound_links(self) {
             self.inbound_links.has_link(peer)
@@ -221,7 +221,7 @@ impl Bus {
             }
         }
 
-        // If a peer is overdue, the next run scans again even if the clock is set back.
+        // An overdue peer forces a scan in the next cron run, even if the clock jumps backwards.
         self.inbound_links.next_scan = if next_scan <= now { Millis::NEVER } else { next_scan };
         self.table.sort_in_order(&mut overdue);
         overdue

@@ -258,8 +258,8 @@ impl Table {
         peers
     }
 
-    /// Notes that the cron has checked a peer. If it is parked and has a pending ping, there is
-    /// nothing more to check until the ping times out, because its link never gets old (§7.4).
+    /// Records that the cron has checked a peer. The cron can skip a parked peer with a pending ping
+    /// until that ping times out: a refused link is never old enough to be reconnected (§7.4).
     #[inline]
     pub(crate) fn note_checked(&mut self, ix: PeerIx) {
         let marks = &mut self.marks[ix.index()];

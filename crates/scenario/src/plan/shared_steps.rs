@@ -7,8 +7,8 @@ use crate::plan::builder::GENERATED;
 use crate::plan::{Plan, PlannedStep, assemble};
 use crate::source::Source;
 
-/// Returns the plan of `file` with the `shared` steps before its own, or `None` if that is invalid.
-/// `source` is that of the shared steps.
+/// Builds a plan that runs the `shared` steps and then the script of `file`. Returns `None` if the
+/// plan is invalid. `source` contains the text of the shared steps.
 pub(crate) fn build_after(
     shared: &[PlannedStep],
     mut file: ScenarioFile,
