@@ -10,6 +10,7 @@ mod lost_keys;
 mod missing_waits;
 mod outcomes;
 mod recordings;
+mod redirect_loops;
 pub mod service_probes;
 mod tutorial;
 mod workloads;

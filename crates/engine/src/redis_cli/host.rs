@@ -97,6 +97,9 @@ pub trait Host {
     /// ignore this.
     fn set_connect_timeout(&mut self, _timeout: Span) {}
 
+    /// Reports the number of redirections of the pending command, or zero if none is pending.
+    fn set_redirections(&mut self, _count: u32) {}
+
     /// Opens a connection, by default with no client-side timeout (cli §3.1). Errors are OS messages
     /// such as `Connection refused`.
     async fn connect(&mut self, to: &Address) -> Result<Connection, String>;

@@ -2,8 +2,8 @@
 
 use crate::halt::RunResult;
 use crate::interpreter::{
-    CliProgress, ClusterView, ProcessExit, QueryVerdict, ReplyTimeout, ScriptState, StateAtFailure,
-    WaitGoal,
+    CliProgress, ClusterView, ProcessExit, QueryVerdict, RedirectLoop, ReplyTimeout, ScriptState,
+    StateAtFailure, WaitGoal,
 };
 use crate::record::{RecordEvent, Sink};
 use sim_core::{Span, Time};
@@ -58,6 +58,11 @@ pub trait Backend<'p> {
     /// live session needs this.
     fn cli_progress(&self, _in_background: bool) -> CliProgress {
         CliProgress::None
+    }
+
+    /// Returns the redirection loop of the redis-cli in the foreground, or of the one in the background.
+    fn redirect_loop(&self, _in_background: bool) -> Option<RedirectLoop> {
+        None
     }
 
     /// Returns true if a node is in a state that may end by itself before `latest`, such as a client

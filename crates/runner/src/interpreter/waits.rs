@@ -153,11 +153,24 @@ impl dyn Backend<'_> + '_ {
         if self.background_is_running().is_none() {
             return Ok(None);
         }
-        let outcome =
-            self.advance_until(deadline, &mut |run| run.background_is_running() != Some(true));
+        let outcome = self.advance_until_background_exits(deadline);
         self.end_wait(begin, outcome, &|run| run.describe_background())?;
         self.end_background()?;
         Ok((self.now() == begin).then(|| "already exited".to_owned()))
+    }
+
+    fn advance_until_background_exits(&mut self, deadline: Time) -> RunResult<bool> {
+        let has_exited = |run: &Self| run.background_is_running() != Some(true);
+        if deadline != NEVER {
+            return self.advance_until(deadline, &mut |run| has_exited(run));
+        }
+        while !has_exited(self) {
+            self.advance_until(NEVER, &mut |run| {
+                has_exited(run) || run.redirect_loop(true).is_some()
+            })?;
+            self.follow_redirect_loop(true)?;
+        }
+        Ok(true)
     }
 
     /// Builds the error for a wait that has timed out or has reached the run's time limit.

@@ -2,8 +2,8 @@
 
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::{
-    Backend, CliProgress, ClusterView, MachineSteps, ProcessExit, QueryVerdict, ReplyTimeout,
-    ScriptEvent, ScriptState, StateAtFailure, TerminalHost, Terminals, WaitGoal,
+    Backend, CliProgress, ClusterView, MachineSteps, ProcessExit, QueryVerdict, RedirectLoop,
+    ReplyTimeout, ScriptEvent, ScriptState, StateAtFailure, TerminalHost, Terminals, WaitGoal,
 };
 use crate::record::{RecordEvent, Sink};
 use crate::simulator::Runner;
@@ -290,6 +290,10 @@ impl<'a> Backend<'a> for Runner<'a> {
 
     fn any_redis_cli_is_running(&self) -> bool {
         self.simulation.cli.any_running()
+    }
+
+    fn redirect_loop(&self, in_background: bool) -> Option<RedirectLoop> {
+        (self as &dyn TerminalHost<'_>).awaited_redirect_loop(in_background)
     }
 
     fn describe_background(&self) -> StateAtFailure {

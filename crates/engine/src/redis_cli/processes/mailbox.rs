@@ -55,6 +55,7 @@ pub(super) struct CliMailbox {
     /// Why each connection was lost. There is no entry if the peer closed it normally.
     pub(super) losses: BTreeMap<Connection, ConnectionLoss>,
     pub(super) connect_timeout: Option<Span>,
+    pub(super) redirections: u32,
     /// Connections that the tool has closed.
     closed: Vec<Connection>,
     seed: Seed,
@@ -80,6 +81,7 @@ impl CliMailbox {
             files: BTreeMap::new(),
             losses: BTreeMap::new(),
             connect_timeout: None,
+            redirections: 0,
             closed: Vec::new(),
             seed,
             rng: seed.stream(RngPurpose::Admin, 0, 0),
@@ -175,6 +177,10 @@ impl Host for MailboxHost {
 
     fn set_connect_timeout(&mut self, timeout: Span) {
         self.0.borrow_mut().connect_timeout = Some(timeout);
+    }
+
+    fn set_redirections(&mut self, count: u32) {
+        self.0.borrow_mut().redirections = count;
     }
 
     async fn connect(&mut self, to: &Address) -> Result<Connection, String> {

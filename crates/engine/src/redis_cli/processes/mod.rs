@@ -226,6 +226,12 @@ impl CliProcesses {
         self.process(tool).requests()
     }
 
+    /// Returns the number of redirections of a tool's pending command.
+    #[must_use]
+    pub fn redirections(&self, tool: CliId) -> u32 {
+        self.process(tool).mailbox().redirections
+    }
+
     #[must_use]
     pub fn last_sent(&self, tool: CliId) -> Option<&SentRequest> {
         self.process(tool).last_sent()

@@ -18,6 +18,17 @@ impl<H: Host> CliSession<'_, H> {
         words: &[Vec<u8>],
         repeat: i64,
     ) -> Result<SendResult, EarlyExit> {
+        let result = self.send_and_follow(words, repeat).await;
+        self.host.set_redirections(0);
+        result
+    }
+
+    async fn send_and_follow(
+        &mut self,
+        words: &[Vec<u8>],
+        repeat: i64,
+    ) -> Result<SendResult, EarlyExit> {
+        let mut redirections = 0_u32;
         loop {
             // `send` sets this flag if the reply is a redirection to follow.
             self.redirected = false;
@@ -36,6 +47,9 @@ impl<H: Host> CliSession<'_, H> {
             if !self.redirected {
                 return Ok(SendResult::Done);
             }
+
+            redirections = redirections.saturating_add(1);
+            self.host.set_redirections(redirections);
 
             // The redirection has changed `address`, so this connects to the new node.
             self.connect(ConnectMode::Forced).await;

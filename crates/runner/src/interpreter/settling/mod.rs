@@ -95,6 +95,11 @@ impl SettleDetector {
 
     /// Takes a sample if one is due. Returns true once the cluster has settled.
     pub(crate) fn poll(&mut self, run: &dyn Backend<'_>) -> bool {
+        self.poll_with_cli(run, run.any_redis_cli_is_running())
+    }
+
+    /// Like [`SettleDetector::poll`], but the caller decides whether a redis-cli may still act.
+    pub(super) fn poll_with_cli(&mut self, run: &dyn Backend<'_>, has_redis_cli: bool) -> bool {
         let now = run.now();
         if now < self.next_sample {
             return false;
@@ -105,7 +110,6 @@ impl SettleDetector {
         let view = run.view();
         let change = self.sample_nodes(plan, &*view);
         let ongoing = self.find_ongoing(plan, run.script(), &*view, now);
-        let has_redis_cli = run.any_redis_cli_is_running();
         let exit = (self.had_redis_cli && !has_redis_cli).then_some(Activity::RedisCliExit);
         self.had_redis_cli = has_redis_cli;
 

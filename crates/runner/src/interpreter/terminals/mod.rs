@@ -7,11 +7,12 @@
 mod failures;
 mod output;
 mod prompts;
+mod redirects;
 
 use std::ops::ControlFlow;
 
 use crate::halt::{Halt, RunResult};
-use crate::interpreter::{Backend, StateAtFailure};
+use crate::interpreter::{Backend, StateAtFailure, runs_without_loop};
 use crate::record::{Ending, Job, Record, RecordEvent, Sink, StepDuration};
 use failures::unanswered_prompt_error;
 pub use failures::unread_input_hint;
@@ -37,10 +38,10 @@ pub trait TerminalHost<'p>: Backend<'p> {
     /// Returns the redis-cli processes together with their transport.
     fn cli_processes_mut(&mut self) -> (&mut CliProcesses, &mut dyn CliTransport);
 
-    /// Advances time until a process exits or waits for input.
+    /// Advances time until a process exits, waits for input or enters a redirection loop.
     fn run_cli(&mut self, tool: CliId) -> RunResult {
         let deadline = self.script().time_limit;
-        while self.cli_processes().status(tool) == CliStatus::Running {
+        while runs_without_loop(self.cli_processes(), tool) {
             if !self.tick(deadline)? {
                 return Err(Halt::TimeLimit);
             }
@@ -112,6 +113,14 @@ impl AwaitedCli {
 impl Terminals {
     pub(crate) fn awaited(&self, in_background: bool) -> Option<AwaitedCli> {
         if in_background { self.background.as_ref().map(AwaitedCli::of) } else { self.foreground }
+    }
+
+    fn awaited_id(&self, in_background: bool) -> Option<CliId> {
+        if in_background {
+            self.background.as_ref().map(|terminal| terminal.cli_id)
+        } else {
+            self.foreground.map(|awaited| awaited.id)
+        }
     }
 
     /// Passes a record to the sink, followed by any deferred records if it completes a line.
@@ -328,10 +337,10 @@ impl dyn TerminalHost<'_> + '_ {
                     if cli.mode == CliRunMode::Background && input.peek().is_none() {
                         return Ok(None);
                     }
-                    if let Err(halt) = self.run_cli(tool) {
-                        let pending_command = if cli.is_session() { last_typed } else { None };
-                        return Err(self.explain_time_limit(halt, terminal, pending_command));
-                    }
+                    let pending_command = if cli.is_session() { last_typed } else { None };
+                    self.run_cli(tool)
+                        .and_then(|()| self.follow_foreground_loop(terminal, pending_command))
+                        .map_err(|halt| self.explain_time_limit(halt, terminal, pending_command))?;
                 }
                 CliStatus::WaitingForInput { question } => {
                     if let Some(line) = input.next() {

@@ -9,13 +9,12 @@ use super::AUTO_WAIT_HINT;
 use super::hazards::{has_result, is_between_forgets};
 use super::replay::{Replay, ReplayOutcome, StepResults, WaitEdits, enable_auto_wait};
 use crate::halt::RunResult;
-use crate::interpreter::{ListingSample, RunNote, WatchedCondition};
+use crate::interpreter::{ListingSample, RunNote, WatchedCondition, runs_without_loop};
 use crate::record::{Ending, Silence};
 use crate::simulator::Runner;
 use crate::simulator::query::query_would_pass;
 use crate::simulator::view::WorldView;
 use sim_core::{Span, Time};
-use sim_engine::redis_cli::CliStatus;
 use sim_engine::{CliId, NEVER, NodeNo, Simulation};
 use sim_scenario::ByteSpan;
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
@@ -87,7 +86,7 @@ impl Runner<'_> {
                 *sampled_at = world.now();
                 commands = world.stats().commands;
             }
-            cli.status(tool) != CliStatus::Running
+            !runs_without_loop(cli, tool)
         });
         self.listings.fetched = fetched;
         outcome.map(drop)

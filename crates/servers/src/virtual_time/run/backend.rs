@@ -7,8 +7,8 @@ use sim_core::Time;
 use sim_engine::redis_cli::{CliProcesses, CliTransport};
 use sim_engine::{Fault, FaultError, Invariant, NodeNo, ProcessStatus, Transport, WorkloadSummary};
 use sim_runner::interpreter::{
-    Backend, ClusterView, ScriptEvent, ScriptState, StateAtFailure, TerminalHost, Terminals,
-    WaitGoal,
+    Backend, ClusterView, RedirectLoop, ScriptEvent, ScriptState, StateAtFailure, TerminalHost,
+    Terminals, WaitGoal,
 };
 use sim_runner::{Halt, RecordEvent, RunResult, Sink};
 use sim_scenario::NodeFile;
@@ -210,6 +210,10 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn any_redis_cli_is_running(&self) -> bool {
         self.cli_processes().any_running()
+    }
+
+    fn redirect_loop(&self, in_background: bool) -> Option<RedirectLoop> {
+        (self as &dyn TerminalHost<'_>).awaited_redirect_loop(in_background)
     }
 
     fn describe_background(&self) -> StateAtFailure {
