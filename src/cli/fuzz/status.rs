@@ -113,7 +113,7 @@ fn search_progress(progress: &SearchProgress) -> String {
         }
     };
 
-    let speed = speed(done, elapsed.as_secs_f64(), progress.uses_real_server);
+    let speed = speed(done, elapsed.as_secs_f64());
     let violations = progress.violations.load(Ordering::Relaxed) as usize;
     format!("{position}, {speed}, {}", plural(violations, "distinct violation"))
 }
@@ -121,7 +121,7 @@ fn search_progress(progress: &SearchProgress) -> String {
 pub(super) fn throughput(throughput: Throughput, is_on_server: bool) -> String {
     let searching = throughput.search_time.as_secs_f64();
     let analysing = throughput.analysis_time.as_secs_f64();
-    let speed = speed(throughput.cases, searching, is_on_server);
+    let speed = speed(throughput.cases, searching);
     let cases = plural(throughput.cases as usize, "test case");
     let mut line = format!("{cases} in {searching:.1} s, {speed}; {analysing:.1} s analysing");
     if !is_on_server {
@@ -130,9 +130,10 @@ pub(super) fn throughput(throughput: Throughput, is_on_server: bool) -> String {
     line
 }
 
-fn speed(cases: u64, seconds: f64, is_on_server: bool) -> String {
-    let digits = if is_on_server { 1 } else { 0 };
-    format!("{:.digits$} per second", cases as f64 / seconds)
+fn speed(cases: u64, seconds: f64) -> String {
+    let rate = cases as f64 / seconds;
+    let digits = usize::from(rate < 10.0) + usize::from(rate < 1.0);
+    format!("{rate:.digits$} per second")
 }
 
 /// Returns the error for a campaign that has received a signal.
@@ -200,6 +201,12 @@ fn unfinished_work(work: UnfinishedWork) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_slow_search_is_not_rounded_to_zero() {
+        let speeds = [speed(5, 19.1), speed(20, 8.0), speed(20, 0.2)];
+        assert_eq!(speeds, ["0.26 per second", "2.5 per second", "100 per second"]);
+    }
 
     #[test]
     fn the_time_left_follows_the_rate_so_far() {

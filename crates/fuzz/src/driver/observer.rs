@@ -72,5 +72,4 @@ pub struct SearchProgress {
     pub finished_cases: AtomicU64,
     /// The number of distinct violations in the whole campaign.
     pub violations: AtomicU64,
-    pub uses_real_server: bool,
 }

@@ -435,7 +435,6 @@ impl CampaignRun {
             total_cases: self.state.remaining(limits.last_seed).saturating_add(finished),
             finished_cases: AtomicU64::new(finished),
             violations: AtomicU64::new(self.state.stats.violations.len() as u64),
-            uses_real_server: self.server.is_some(),
         }
     }
 
