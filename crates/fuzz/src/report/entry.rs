@@ -91,11 +91,15 @@ pub(super) fn steps(file: &ScenarioFile) -> Vec<String> {
     let planned = actions(file);
     let mut steps = Vec::from_iter(planned.iter().flat_map(PlannedStep::lines));
 
-    // The setup gives way first, because the faults matter most.
+    // The setup gives way first, because the faults matter most. A command keeps its input.
     let setup = planned.iter().position(is_fault).map_or(&[][..], |first| &planned[..first]);
-    let setup_lines: usize = setup.iter().map(|step| step.lines().len()).sum();
-    if steps.len() > STEPS_MAX && setup_lines > 1 {
-        let omitted = setup_lines.min(steps.len() + 1 - STEPS_MAX);
+    let mut omitted = 0;
+    for step in setup {
+        if steps.len() > STEPS_MAX && steps.len() - omitted >= STEPS_MAX {
+            omitted += step.lines().len();
+        }
+    }
+    if omitted > 1 {
         steps.splice(..omitted, [format!("... {omitted} setup steps")]);
     }
     if steps.len() > STEPS_MAX {
@@ -147,4 +151,21 @@ fn actions(file: &ScenarioFile) -> Vec<PlannedStep> {
         plan.steps.iter().rposition(|planned| !is_ending(&planned.step)).map_or(0, |last| last + 1);
     plan.steps.truncate(end);
     plan.steps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn input_is_left_out_together_with_its_command() {
+        let session = ["redis-cli -c -p 7000", "> set a 1", "> set b 2", "> set c 3"];
+        let rest = [&["set d 4"; STEPS_MAX - 3][..], &["after 1s kill 7000", "wait 5s"]].concat();
+        let text = format!(
+            "cluster = {{ masters = 3, formed = true }}\nscript.steps = {:?}",
+            [&session[..], &rest].concat()
+        );
+        let lines = steps(&crate::trial::parse(&text).unwrap());
+        assert_eq!(lines[..2], ["    ... 4 setup steps", "    set d 4"]);
+    }
 }
