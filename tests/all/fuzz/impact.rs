@@ -96,6 +96,26 @@ fn an_example_keeps_the_operations_of_the_setup() {
 
 #[test]
 #[ignore = "slow"]
+fn an_outage_in_the_setup_is_neither_an_example_nor_its_reason() {
+    let steps = [
+        "on 7000 config set cluster-require-full-coverage no",
+        "on 7000 cluster delslots 0",
+        "wait 200s",
+        "on 7000 cluster addslots 0",
+        "wait 20s",
+    ];
+    let project = project(&format!("script.steps = {steps:?}"));
+    let impact = impact(&project, "--profile partitions --seeds 0..19");
+    for kind in ["outage", "lingering_outage"] {
+        let example = &impact[kind]["example"];
+        assert!(example["scenario"].as_str().unwrap().contains("\"after "), "{example}");
+        assert!(example["size"].as_u64().unwrap() < 100_000, "{example}");
+        assert!(!example["reason"].as_str().unwrap().contains("Slot 0 "), "{example}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn shards_add_up_to_the_same_counts_and_examples() {
     let project = project("");
     for shard in 0..2 {

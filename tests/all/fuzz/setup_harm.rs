@@ -110,3 +110,17 @@ fn a_check_that_is_repeated_after_a_query_is_a_promise() {
         .assert(1, &["output contains ERR each of 3 nodes"])
         .assert_lacks("checked only where");
 }
+
+#[test]
+#[ignore = "slow"]
+fn an_outage_of_the_setup_is_not_the_reason_for_that_of_a_cut() {
+    let text = "cluster = { masters = 3, replicas-per-master = 2, formed = true }
+        config = { cluster-node-timeout = 2000, min-replicas-to-write = 1 }
+        script.steps = ['on 7000 cluster delslots 0', 'wait 200s', 'on 7000 cluster addslots 0',
+            'wait 20s']";
+    let search = Project::with(&[("a.toml", text)]).sim("fuzz a.toml --survive=node --runs 1");
+    let stdout = unwrapped(search).stdout;
+    let (_, cut) = stdout.split_once("Service does not return during").unwrap();
+    assert!(cut.contains("7000 replied NOREPLICAS"), "{stdout}");
+    assert!(!cut.contains("no master claimed"), "{stdout}");
+}

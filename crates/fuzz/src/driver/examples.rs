@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rayon::prelude::*;
 
-use crate::campaign::impact::ImpactExample;
+use crate::campaign::impact::{ImpactExample, UnexplainedExample};
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{CampaignRun, UnfinishedWork};
 use crate::report::{lingering_outage_cause, loss_cause, outage_cause};
@@ -58,16 +58,19 @@ impl CampaignRun {
         seed: Seed,
         token: &CancellationToken,
     ) -> Option<ImpactExample> {
-        let (mut example, finding) = self.campaign.impact_example(kind, seed)?;
+        let UnexplainedExample { mut example, finding, setup_end } =
+            self.campaign.impact_example(kind, seed)?;
         let file = trial::parse(&example.scenario)?;
         example.reason = match kind {
             ImpactKind::LostWrites => {
                 example.promise.as_ref().and_then(|promise| loss_cause(&file, promise))
             }
-            ImpactKind::Outage => outage_cause(&file),
-            ImpactKind::LingeringOutage if example.size == ENDLESS => outage_cause(&file),
+            ImpactKind::Outage => outage_cause(&file, setup_end),
+            ImpactKind::LingeringOutage if example.size == ENDLESS => {
+                outage_cause(&file, setup_end)
+            }
             ImpactKind::LingeringOutage => {
-                lingering_outage_cause(&file, Span::millis(example.size))
+                lingering_outage_cause(&file, setup_end, Span::millis(example.size))
             }
         };
         example.remedy = finding

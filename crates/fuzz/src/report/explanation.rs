@@ -91,15 +91,21 @@ impl ViolationExplanation {
     }
 }
 
-/// Replays a test case, and gives the reason for its longest outage.
-pub(super) fn longest_outage_reason(file: &ScenarioFile) -> Option<String> {
+/// Replays a test case, and explains its longest outage. Ignores outages that ended before `since`.
+pub(super) fn longest_outage_reason(file: &ScenarioFile, since: Time) -> Option<String> {
     let plan = trial::load(file).ok()?;
     let recording = Question::Outage(None).recording_options();
     let trace = Trace::with_options(&plan, &trial::full_run_options(), &recording, &mut Silence);
     trial::count_events(&trace.summary);
 
-    let question = Question::Outage(slot_of_longest_outage(&trace));
-    outage_reason(&trace, &why::answer(&trace, &question, None).ok()?)
+    let slot = slot_of_longest_outage(&trace, since);
+    outage_reason(&trace, &why::answer_outage_since(&trace, slot, since).ok()?)
+}
+
+/// Like [`longest_outage_reason`], but ignores the outages that ended before the fault.
+pub(super) fn schedule_outage_reason(file: &ScenarioFile) -> Option<String> {
+    let run = trial::run(&trial::load(file).ok()?, &trial::early_exit_options());
+    longest_outage_reason(file, run.schedule_start.unwrap_or(Time::ZERO))
 }
 
 /// Replays a test case, and states why it loses the first write that `promise` counts.
@@ -114,39 +120,43 @@ pub(crate) fn loss_cause(file: &ScenarioFile, promise: &str) -> Option<String> {
     Some(sentence(&data_loss::first_loss(&trace, &names)?.1, &names))
 }
 
-/// Replays a test case, and states why its worst outage began.
-pub(crate) fn outage_cause(file: &ScenarioFile) -> Option<String> {
-    explain_outage(file, |_, answer| first_sentence(answer))
+/// Replays a test case, and explains the start of the worst outage that follows the setup.
+pub(crate) fn outage_cause(file: &ScenarioFile, setup_end: Time) -> Option<String> {
+    explain_outage(file, setup_end, |_, answer| first_sentence(answer))
 }
 
 /// Replays a test case, and states why its last outage went on for `length` after the faults.
-pub(crate) fn lingering_outage_cause(file: &ScenarioFile, length: Span) -> Option<String> {
-    explain_outage(file, |trace, answer| {
+pub(crate) fn lingering_outage_cause(
+    file: &ScenarioFile,
+    setup_end: Time,
+    length: Span,
+) -> Option<String> {
+    explain_outage(file, setup_end, |trace, answer| {
         summary::final_phase_remark(trace, length, &answer.names).or_else(|| first_sentence(answer))
     })
 }
 
 fn explain_outage(
     file: &ScenarioFile,
+    setup_end: Time,
     describe: impl Fn(&Trace<'_>, &why::Answer) -> Option<String>,
 ) -> Option<String> {
     let plan = trial::promise::without_checks(&trial::load(file).ok()?);
-    let question = Question::Outage(None);
-    let recording = question.recording_options();
+    let recording = Question::Outage(None).recording_options();
     let trace = Trace::with_options(&plan, &trial::early_exit_options(), &recording, &mut Silence);
     trial::count_events(&trace.summary);
-    describe(&trace, &why::answer(&trace, &question, None).ok()?)
+    describe(&trace, &why::answer_outage_since(&trace, None, setup_end).ok()?)
 }
 
 /// Replays a test case, and gives the reason why it breaks a promise.
 pub(crate) fn reason_for_promise(file: &ScenarioFile, promise: &str) -> Option<String> {
     let explanation = ViolationExplanation::of(file, &Signature::of_promise(promise));
-    explanation.reason.or_else(|| longest_outage_reason(file))
+    explanation.reason.or_else(|| longest_outage_reason(file, Time::ZERO))
 }
 
 /// Returns a slot of the longest outage of the story's first workload.
-fn slot_of_longest_outage(trace: &Trace<'_>) -> Option<Slot> {
-    let outages = trace.workloads.first()?.outages.iter();
+fn slot_of_longest_outage(trace: &Trace<'_>, since: Time) -> Option<Slot> {
+    let outages = trace.workloads.first()?.outages.iter().filter(|outage| outage.to >= since);
     Slot::new(outages.max_by_key(|outage| outage.to.since(outage.from))?.first)
 }
 
@@ -165,7 +175,7 @@ fn explain_promise(promise: &Step, trace: &Trace<'_>) -> Option<why::Answer> {
     if let Step::ExpectWorkload(_, assertion) = promise
         && assertion.counter == Counter::LongestOutage
     {
-        let slot = slot_of_longest_outage(trace)?;
+        let slot = slot_of_longest_outage(trace, Time::ZERO)?;
         return why::answer(trace, &Question::Outage(Some(slot)), None).ok();
     }
 

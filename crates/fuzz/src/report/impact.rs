@@ -129,14 +129,17 @@ impl<'a> ImpactReport<'a> {
 
     fn describe_example(&self, kind: ImpactKind, example: &ImpactExample) -> Vec<String> {
         let size = format_size(kind, example.size);
+        let steps = trial::parse(&example.scenario).map(|file| entry::generated_steps(&file));
+        let steps = steps.filter(|steps| !steps.is_empty());
+        let after = if steps.is_some() { "after its faults" } else { "after its setup" };
         let title = match kind {
             ImpactKind::LostWrites => format!("loses {}", plural(example.size as usize, "write")),
             ImpactKind::Outage if example.size == ENDLESS => "causes an endless outage".to_owned(),
             ImpactKind::Outage => format!("causes an outage of {size}"),
             ImpactKind::LingeringOutage if example.size == ENDLESS => {
-                "leaves slots down for good after its faults".to_owned()
+                format!("leaves slots down for good {after}")
             }
-            ImpactKind::LingeringOutage => format!("leaves slots down for {size} after its faults"),
+            ImpactKind::LingeringOutage => format!("leaves slots down for {size} {after}"),
         };
 
         let mut sentences = Vec::from_iter(example.reason.clone());
@@ -146,8 +149,7 @@ impl<'a> ImpactReport<'a> {
             sentences.push(format!("`{promise}` fails{}.", remedy.unwrap_or_default()));
         }
 
-        let steps = trial::parse(&example.scenario).map(|file| entry::generated_steps(&file));
-        let mut lines = match steps.filter(|steps| !steps.is_empty()) {
+        let mut lines = match steps {
             Some(steps) => [vec![format!("This schedule {title}:")], steps].concat(),
             None => vec![format!("Without any fault, the scenario {title}:")],
         };

@@ -125,8 +125,7 @@ fn running_workloads(case: &ParsedCase, plan: &Plan) -> Vec<String> {
 }
 
 fn settling_time(plan: &Plan) -> Span {
-    let timeout = plan.nodes.iter().map(|node| node.config.node_timeout.span()).max();
-    max_recovery_time(timeout.unwrap_or(Span::ZERO), plan.restart_time())
+    max_recovery_time(plan.longest_node_timeout(), plan.restart_time())
 }
 
 fn rounded_up(wait: Span) -> Span {

@@ -36,31 +36,39 @@ impl ImpactKind {
         }
     }
 
-    /// Runs `plan` without its `expect` steps, and returns the size of this harm if it occurs.
-    pub(crate) fn size_in(self, plan: &Plan) -> Option<u64> {
+    /// Runs `plan` without its `expect` steps, and measures this kind of impact if it occurs.
+    pub(crate) fn size_in(self, plan: &Plan, setup_end: Time) -> Option<u64> {
         let plan = &promise::without_checks(plan);
         if self == ImpactKind::LostWrites {
             return lost_writes(&trial::run_case_with_log(plan));
         }
-        let trial = trial::run_case_with_service(plan);
-        measure(plan, &trial).into_iter().find(|&(kind, _)| kind == self).map(|(_, size)| size)
+        self.size_in_run(plan, &trial::run_case_with_service(plan), setup_end)
+    }
+
+    pub(crate) fn size_in_run(
+        self,
+        plan: &Plan,
+        run: &LoggedTrial,
+        setup_end: Time,
+    ) -> Option<u64> {
+        let impacts = measure(plan, run, setup_end);
+        impacts.into_iter().find(|&(kind, _)| kind == self).map(|(_, size)| size)
     }
 }
 
 /// Returns each kind of harm in a run of `plan` that has recorded the service, with its size.
-pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial) -> Vec<(ImpactKind, u64)> {
+/// The caller passes `setup_end`, because a run without delayed faults does not record it.
+pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial, setup_end: Time) -> Vec<(ImpactKind, u64)> {
     let mut impacts = Vec::new();
     if let Some(lost) = lost_writes(trial) {
         impacts.push((ImpactKind::LostWrites, lost));
     }
 
     // The setup steps may have had outages of their own.
-    let timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.span());
-    let timeout = timeouts.max().unwrap_or_default();
+    let timeout = plan.longest_node_timeout();
     let downtime = &trial.majority_downtime;
     let mut outages = downtime.intervals();
-    let start = trial.setup_end.unwrap_or(Time::ZERO);
-    outages.retain(|&(from, to)| to > start && to.since(from) >= LONG_STALL);
+    outages.retain(|&(from, to)| to > setup_end && to.since(from) >= LONG_STALL);
     let Some(&(_, last_end)) = outages.last() else { return impacts };
 
     let size = |length: Span| {
@@ -73,9 +81,11 @@ pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial) -> Vec<(ImpactKind, u64)
     impacts.push((ImpactKind::Outage, size(longest)));
 
     // A filter for messages expires without a record.
-    let ends =
-        plan.steps.iter().filter_map(|planned| Some(start + planned.after? + planned.duration?));
-    let faults_end = ends.fold(trial.last_fault_at, Time::max);
+    let ends = plan
+        .steps
+        .iter()
+        .filter_map(|planned| Some(setup_end + planned.after? + planned.duration?));
+    let faults_end = ends.fold(trial.last_fault_at.max(setup_end), Time::max);
     let is_lingering = downtime.is_ongoing() || last_end > faults_end + timeout;
     if is_lingering && !trial.has_lasting_fault {
         impacts.push((ImpactKind::LingeringOutage, size(last_end.since(faults_end))));

@@ -550,6 +550,13 @@ impl Plan {
         self.roster.name(node)
     }
 
+    /// Returns the longest `cluster-node-timeout` with which a node starts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn longest_node_timeout(&self) -> Span {
+        self.nodes.iter().map(|node| node.config.node_timeout.span()).max().unwrap_or_default()
+    }
+
     /// Returns the version of the first node.
     #[doc(hidden)]
     #[must_use]

@@ -48,7 +48,7 @@ use crate::trace::why::target::{
     ConditionInterval, blocking_events, intervals, similar_conditions, triggering_event,
 };
 use crate::trace::{CausalGraph, EventKind, Trace, service_text};
-use sim_core::Time;
+use sim_core::{Slot, Time};
 use sim_engine::{NodeNo, Violation};
 use sim_node::{Access, NodeRole, UnavailableCause};
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
@@ -101,12 +101,26 @@ pub(super) struct Explainer<'s> {
     pub(super) annotations: TimelineAnnotations,
     pub(super) names: DisplayNames,
     pub(super) time_origin: Time,
+    /// Outages that ended before this time are ignored.
+    pub(super) outages_since: Time,
 }
 
 /// Returns the reference time for all printed timestamps.
 #[must_use]
 pub fn time_origin(trace: &Trace<'_>) -> Time {
     TimelineAnnotations::of(trace).time_origin(trace)
+}
+
+/// Answers [`Question::Outage`], but ignores the outages that ended before `since`.
+///
+/// # Errors
+/// Returns an error if there was no outage.
+pub fn answer_outage_since(
+    trace: &Trace<'_>,
+    slot: Option<Slot>,
+    since: Time,
+) -> Result<Answer, UnanswerableQuestion> {
+    Explainer { outages_since: since, ..Explainer::new(trace) }.answer_outage(slot, None)
 }
 
 /// Answers a question about the state at time `at`. If `at` is `None`, the first occurrence is
@@ -123,11 +137,7 @@ pub fn answer(
 
     let explainer = Explainer::new(trace);
     match question {
-        Question::Outage(slot @ Some(_)) => explainer.explain_worst_outage(*slot, at),
-        // A node without clients can be down although all slots are served.
-        Question::Outage(None) => explainer.explain_worst_outage(None, at).or_else(|no_outage| {
-            explainer.with_downtime(explainer.explain_false(&CLUSTER_OK, at)).or(Err(no_outage))
-        }),
+        Question::Outage(slot) => explainer.answer_outage(*slot, at),
         // Conversely, clients can see an outage while every node reports `ok`.
         Question::WhyNot(subject) if *subject == CLUSTER_OK => {
             let state_answer = explainer.with_downtime(explainer.explain_false(subject, at));
@@ -237,8 +247,23 @@ impl<'s> Explainer<'s> {
             trace,
             causes: CausalGraph::of(trace),
             time_origin: annotations.time_origin(trace),
+            outages_since: Time::ZERO,
             annotations,
             names: DisplayNames::with_prefix(&trace.plan.roster),
+        }
+    }
+
+    fn answer_outage(
+        &self,
+        slot: Option<Slot>,
+        at: Option<Time>,
+    ) -> Result<Answer, UnanswerableQuestion> {
+        match self.explain_worst_outage(slot, at) {
+            // A node without clients can be down although all slots are served.
+            Err(no_outage) if slot.is_none() => {
+                self.with_downtime(self.explain_false(&CLUSTER_OK, at)).or(Err(no_outage))
+            }
+            answer => answer,
         }
     }
 

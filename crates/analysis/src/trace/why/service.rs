@@ -22,13 +22,14 @@ impl Explainer<'_> {
     ) -> Result<Answer, UnanswerableQuestion> {
         // The majority's outage explains a failover, but clients that stay behind can have others.
         let record = &self.trace.service;
-        let mut downtime = record.majority_history().downtime();
+        let is_recent = |period: &OutagePeriod| period.to >= self.outages_since;
+        let mut downtime = record.majority_history().downtime().filter(is_recent);
         let is_asked = |period: &OutagePeriod| {
             at.is_none_or(|at| is_during(period, at))
                 && slot.is_none_or(|slot| (period.first..=period.last).contains(&slot))
         };
         if !downtime.periods().iter().any(is_asked) {
-            downtime = record.clients.downtime();
+            downtime = record.clients.downtime().filter(is_recent);
         }
         if let Some(slot) = slot {
             downtime = slot_downtime(&downtime, slot);

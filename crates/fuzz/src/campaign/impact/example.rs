@@ -8,10 +8,10 @@ use crate::campaign::script::unshrunk_case;
 use crate::campaign::{Campaign, Finding};
 use crate::causes::{self, ViolationCause};
 use crate::shrink;
-use crate::trial::impact::{self, ENDLESS, ImpactKind};
+use crate::trial::impact::{ENDLESS, ImpactKind};
 use crate::trial::signature::Signature;
 use crate::trial::{self, promise};
-use sim_core::Seed;
+use sim_core::{Seed, Time};
 use sim_engine::Invariant;
 use sim_scenario::plan::Plan;
 use sim_scenario::{Located, ScenarioFile, ScriptStep};
@@ -45,27 +45,32 @@ pub(crate) enum ExampleVerdict {
     },
 }
 
+/// An example that lacks its reason and its remedy.
+pub(crate) struct UnexplainedExample {
+    pub(crate) example: ImpactExample,
+    /// The failure of the example's promise, if it has one.
+    pub(crate) finding: Option<Finding>,
+    pub(crate) setup_end: Time,
+}
+
 impl Campaign {
     /// Returns the shrunk scenario of an example, or `None` if the test case lacks that harm.
     #[must_use]
     pub fn example_scenario(&self, kind: ImpactKind, seed: Seed) -> Option<ScenarioFile> {
-        let file = self.shrunk_schedule(kind, seed)?;
-        let size = kind.size_in(&trial::load(&file).ok()?)?;
+        let (file, setup_end) = self.shrunk_schedule(kind, seed)?;
+        let size = kind.size_in(&trial::load(&file).ok()?, setup_end)?;
         Some(self.with_failing_promise(file, kind, size).0)
     }
 
-    /// Returns an example without its reason and its remedy. If a promise fails on it, also returns that
-    /// failure.
     pub(crate) fn impact_example(
         &self,
         kind: ImpactKind,
         seed: Seed,
-    ) -> Option<(ImpactExample, Option<Finding>)> {
-        let file = self.shrunk_schedule(kind, seed)?;
+    ) -> Option<UnexplainedExample> {
+        let (file, setup_end) = self.shrunk_schedule(kind, seed)?;
         let plan = trial::load(&file).ok()?;
         let run = trial::run_case_with_service(&promise::without_checks(&plan));
-        let (_, size) =
-            impact::measure(&plan, &run).into_iter().find(|&(other, _)| other == kind)?;
+        let size = kind.size_in_run(&plan, &run, setup_end)?;
 
         let invariant = if kind == ImpactKind::LostWrites {
             Invariant::Durability
@@ -93,18 +98,23 @@ impl Campaign {
             verdict,
             remedy: None,
         };
-        Some((example, finding))
+        Some(UnexplainedExample { example, finding, setup_end })
     }
 
-    fn shrunk_schedule(&self, kind: ImpactKind, seed: Seed) -> Option<ScenarioFile> {
+    /// Returns the shrunk test case, and the time at which its setup ends.
+    fn shrunk_schedule(&self, kind: ImpactKind, seed: Seed) -> Option<(ScenarioFile, Time)> {
         let file = self.generate_case(seed);
-        let original = kind.size_in(&trial::load(&file).ok()?)?;
+        let plan = promise::without_checks(&trial::load(&file).ok()?);
+        let run = trial::run_case_with_service(&plan);
+        let setup_end = run.setup_end.unwrap_or(Time::ZERO);
+        let original = kind.size_in_run(&plan, &run, setup_end)?;
 
         // An outage would otherwise shrink to the blink that any restart has.
         let timeout = self.base.as_ref()?.timeout();
         let least = if kind == ImpactKind::Outage { original.min(timeout.as_millis()) } else { 1 };
-        let is_accepted = |plan: &Plan| kind.size_in(plan).is_some_and(|size| size >= least);
-        Some(shrink::shrink_faults(&file, timeout, &is_accepted))
+        let is_accepted =
+            |plan: &Plan| kind.size_in(plan, setup_end).is_some_and(|size| size >= least);
+        Some((shrink::shrink_faults(&file, timeout, &is_accepted), setup_end))
     }
 
     /// Replaces the check of the invariants with a promise that fails for the harm, if there is one.

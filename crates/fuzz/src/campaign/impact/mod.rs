@@ -3,7 +3,7 @@
 
 mod example;
 
-pub(crate) use example::{ExampleVerdict, ImpactExample};
+pub(crate) use example::{ExampleVerdict, ImpactExample, UnexplainedExample};
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::campaign::Campaign;
 use crate::trial::LoggedTrial;
 use crate::trial::impact::{self, ENDLESS, ImpactKind};
-use sim_core::Seed;
+use sim_core::{Seed, Time};
 use sim_scenario::plan::Plan;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ impl ImpactStats {
     pub(super) fn of_case(seed: Seed, plan: &Plan, trial: &LoggedTrial, timeout_ms: u64) -> Self {
         let faults = plan.steps.iter().filter(|planned| planned.after.is_some()).count();
         let mut stats = ImpactStats::default();
-        for (kind, size) in impact::measure(plan, trial) {
+        for (kind, size) in impact::measure(plan, trial, trial.setup_end.unwrap_or(Time::ZERO)) {
             let simplest = Simplicity {
                 has_lasting_fault: trial.has_lasting_fault,
                 is_brief: kind == ImpactKind::Outage && size < timeout_ms,

@@ -58,8 +58,7 @@ struct FailMessage {
 
 impl Aftermath {
     pub(super) fn of(plan: &Plan) -> Aftermath {
-        let timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.span());
-        let settling_time = settling_bound(timeouts.max().unwrap_or(Span::ZERO))
+        let settling_time = settling_bound(plan.longest_node_timeout())
             + crate::base::data_recovery_time(plan.restart_time());
         let trial = trial::run(&with_final_wait(plan, settling_time), &trial::full_run_options());
 

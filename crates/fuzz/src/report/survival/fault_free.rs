@@ -14,7 +14,7 @@ use crate::report::layout::{COLUMNS, wrap_with_indents};
 use crate::report::survival::table::RowResult;
 use crate::report::survival::{ScriptReport, numbered_step};
 use sim_analysis::trace::format::{approx_bytes, slots_phrase};
-use sim_core::Span;
+use sim_core::{Span, Time};
 use sim_scenario::units::plural;
 
 impl<'a> ScriptReport<'a> {
@@ -209,7 +209,7 @@ impl<'a> ScriptReport<'a> {
         let base = campaign.base.as_ref()?;
         let end = &base.failed_dry_runs().first()?.final_cluster;
         if end.unowned_slots.is_empty() {
-            return longest_outage_reason(&campaign.script()?);
+            return longest_outage_reason(&campaign.script()?, Time::ZERO);
         }
 
         let slots = slots_phrase(&end.unowned_slots);

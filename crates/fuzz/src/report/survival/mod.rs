@@ -19,7 +19,7 @@ use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::domains::{FailureDomain, OutageReason};
 use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind, SurvivalSearch};
 use crate::report::command::wider_search_lines;
-use crate::report::explanation::longest_outage_reason;
+use crate::report::explanation::schedule_outage_reason;
 use crate::report::layout::{COLUMNS, wrap, wrap_with_indents};
 use crate::report::{CampaignReport, abbreviated_list, entry, finding_id, outage_reason, remedy};
 use sim_core::Seed;
@@ -298,7 +298,7 @@ impl<'a> SurvivalReport<'a> {
                 let (seed, _) = cases.cases[0];
                 let file = self.campaign.generate_case(seed);
                 let fault = self.describe(cut);
-                let reason = longest_outage_reason(&file).unwrap_or_default();
+                let reason = schedule_outage_reason(&file).unwrap_or_default();
                 let advice = format!("{reason} To fail for that, add `--shapes {shape}`.");
 
                 let mut lines = wrap(&format!("Service does not return during {fault}:"));

@@ -74,11 +74,9 @@ impl<'p> PropertyChecks<'p> {
             checker: PropertyChecker::new(Time::ZERO, paths, configs),
             warm_up_starts: settled.map_or(0, |formation| formation.nodes() as usize),
         };
-        let node_timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.span());
-        let longest_timeout = node_timeouts.max().unwrap_or_default();
 
         Some(PropertyChecks {
-            longest_timeout,
+            longest_timeout: plan.longest_node_timeout(),
             reader: TraceReader::new(plan, ObserverSink::new(plan, Box::new(sink))),
             position: 0,
             may_end_early: options.ends_at_rest,
