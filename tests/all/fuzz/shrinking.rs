@@ -10,6 +10,7 @@ use sim_scenario::ScenarioFile;
 use sim_scenario::step::Step;
 
 use super::causes::parse;
+use crate::common::try_run;
 use crate::support::size::{extended, sample};
 
 fn failing(name: &str, overrides: &[&str]) -> (ScenarioFile, Signature) {
@@ -140,4 +141,21 @@ fn the_replay_with_a_fix_tests_the_invariant() {
         parse(&format!("tests/data/shrink/{name}"), &[&format!("cluster.rules=['{rule}']")]);
     let report = trial::run_case_to_end(&trial::load(&fixed).unwrap()).report;
     assert!(report.count(target.invariant) > 0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_counterexample_loses_the_idle_time_of_its_setup() {
+    let text = "cluster = { masters = 3, formed = true }
+        config.cluster-node-timeout = 1000
+        script.steps = ['at +10m set hello v', 'at +30m set b v', 'after 1s kill 7000 for 1s',
+            'wait 60s', 'expect on 7000 dbsize = 2']";
+    let file = sim_scenario::parse("a.toml", text.as_bytes(), &[]).unwrap();
+    let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
+    let plan = trial::load(&sim_fuzz::shrink(&file, &target).unwrap().file).unwrap();
+
+    assert_eq!(trial::first_failure(&plan), Some(target));
+    let (transcript, summary) = try_run(&plan);
+    assert_eq!(transcript.matches("OK").count(), 2, "{transcript}");
+    assert!(summary.stats.time.0 < Span::secs(90).0, "{transcript}");
 }

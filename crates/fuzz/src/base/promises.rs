@@ -2,8 +2,8 @@
 
 use crate::base::script::LineRole;
 use crate::base::{BaseScenario, max_recovery_time};
-use crate::trial::TrialResult;
 use crate::trial::signature::Signature;
+use crate::trial::{TrialResult, early_stop};
 use sim_core::Span;
 use sim_engine::{Counter, Invariant, settling_bound};
 use sim_scenario::condition::{Comparison, Condition};
@@ -134,10 +134,7 @@ impl BaseScenario {
 
     /// Returns true if further successful commands cannot change the result of any promise.
     pub(crate) fn counts_only_failures(&self) -> bool {
-        self.promise_steps().all(|step| match step {
-            Step::ExpectWorkload(_, assertion) => counts_only_failures(*assertion),
-            _ => true,
-        })
+        self.promise_steps().all(early_stop::ignores_successes)
     }
 
     fn client_cooldown_for<'a>(
@@ -247,20 +244,6 @@ pub(crate) fn is_zero_check(assertion: &WorkloadAssertion) -> bool {
         Comparison::Less | Comparison::AtLeast => 1,
     };
     assertion.operand == WorkloadOperand::Number(boundary)
-}
-
-fn counts_only_failures(WorkloadAssertion { counter, operand, .. }: WorkloadAssertion) -> bool {
-    use Counter::{Acknowledged, DetectedLost, DetectedUnacked, Kept, Reads, StaleReads, Writes};
-
-    match (counter, operand) {
-        // Each successful write adds to both sides.
-        (Kept, WorkloadOperand::Counter(Acknowledged)) => true,
-        (_, WorkloadOperand::Counter(_)) => false,
-        (Writes | Acknowledged | Kept | Reads, _) => false,
-        // Only a later read reveals these.
-        (StaleReads | DetectedLost | DetectedUnacked, _) => false,
-        _ => true,
-    }
 }
 
 /// Returns the longest outage that an assertion may allow, or zero if it sets no such limit.

@@ -9,7 +9,6 @@ use crate::causes;
 use crate::exhaustive::domains::OutageReason;
 use crate::exhaustive::survival::{SurvivalFaultKind, SurvivalSearch};
 use crate::exhaustive::{InvalidSearch, PartitionShape, SurvivalOptions};
-use crate::generate::SHARD_WRITE_INTERVAL;
 use crate::shrink::ShrunkCase;
 use crate::trial::signature::Signature;
 use crate::trial::{self, ClientImpact, LoggedTrial, PhaseProgress, promise};
@@ -131,14 +130,8 @@ impl Campaign {
         }
         plan.ignores_non_members = self.searches_script();
 
-        let counts_only_failures = self.base.iter().all(BaseScenario::counts_only_failures);
-        for workload in &mut plan.workloads {
-            // Other clients may not have noticed yet that a shard refuses writes.
-            let writes_each_shard = workload
-                .settings
-                .shard_interval
-                .is_some_and(|interval| interval <= SHARD_WRITE_INTERVAL);
-            workload.may_stop_early = counts_only_failures && writes_each_shard;
+        if self.base.iter().all(BaseScenario::counts_only_failures) {
+            trial::early_stop::allow(plan);
         }
     }
 

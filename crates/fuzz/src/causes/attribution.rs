@@ -330,9 +330,13 @@ impl<'a> FailingRun<'a> {
 
     /// Tests one of many changes. Some of them will look good by chance, so it must pass all seeds.
     fn test_rule_change(&self, changed: &Plan) -> Option<TestedChange> {
-        let change = TestedChange::if_effective(&self.experiment, changed)?;
-        let failures = self.experiment.extend(change.failures, changed, SEEDS_MAX);
-        (failures.changed == 0).then_some(TestedChange { failures, ..change })
+        let experiment = &self.experiment;
+        if trial::violates(changed, experiment.target) {
+            return None;
+        }
+        let first = experiment.compare_fix(changed).filter(|first| first.is_improvement())?;
+        let failures = experiment.extend_fix(first, changed, SEEDS_MAX)?;
+        Some(TestedChange { failures, ..TestedChange::of(experiment, changed, first) })
     }
 }
 

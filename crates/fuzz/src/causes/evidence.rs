@@ -81,7 +81,7 @@ impl ExperimentResults {
             DefectRole::NotRequired => run.confirmed_suspect(),
         };
         if confirmed.is_none() {
-            let ends_all_failures = |fixed: &_| experiment.compare(fixed).changed == 0;
+            let ends_all_failures = |fixed: &_| experiment.compare_fix(fixed).is_some();
             if let Some(issue) = run.closest_unrefuted_suspect(ends_all_failures) {
                 results.cause = ViolationCause::KnownIssue(issue);
                 if !recurrence.is_too_rare() {

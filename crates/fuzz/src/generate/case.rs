@@ -12,6 +12,7 @@ use crate::generate::{GeneratorStream, default_workload};
 use crate::profile::Profile;
 use crate::trial;
 use crate::trial::change::with_version;
+use crate::trial::early_stop::SHARD_WRITE_INTERVAL;
 use sim_core::{Seed, Span};
 use sim_engine::{Invariant, settling_bound};
 use sim_scenario::diagnostic::Rejected;
@@ -22,8 +23,6 @@ use sim_scenario::{ClusterTable, Located, ScenarioFile, ScriptTable, units};
 /// How long a forgotten node may take to reappear: the 60 s ban, plus a handshake.
 const FORGET_BLACKLIST_TIME: Span = Span::secs(62);
 
-/// The interval at which clients that measure outages write to each shard.
-pub(crate) const SHARD_WRITE_INTERVAL: Span = Span::secs(1);
 /// An interval that leaves only the writes at the start.
 const WRITE_ONCE_INTERVAL: Span = Span::secs(24 * 3_600);
 

@@ -25,7 +25,7 @@ mod schedule;
 pub(crate) mod settings;
 
 pub(crate) use crate::base::{DEFAULT_VERSION, FIRST_PORT};
-pub(crate) use crate::generate::case::{SHARD_WRITE_INTERVAL, TestCase, quiet_period, time_limit};
+pub(crate) use crate::generate::case::{TestCase, quiet_period, time_limit};
 pub(crate) use crate::generate::commands::reshard_setup_requests;
 pub(crate) use crate::generate::exhaustive::smallest_cluster;
 pub use crate::generate::imports::embed_files;

@@ -71,6 +71,19 @@ impl<'a> Counterexample<'a> {
         })
     }
 
+    /// Like [`Counterexample::test`] for a remedy with which the replay passes, but gives up at the
+    /// first fresh seed that fails.
+    pub(super) fn confirm(&self, remedy: &Remedy) -> Option<CounterexampleTest> {
+        let changed = self.plan_with_remedy(remedy)?;
+        let failures = self.experiment.compare_fix(&changed)?;
+        Some(CounterexampleTest {
+            case: self.finding.failing_case(),
+            first_seed: self.experiment.first_seed(),
+            failures: self.experiment.extend_fix(failures, &changed, SEEDS_TO_CONFIRM_FIX)?,
+            replay_fails: false,
+        })
+    }
+
     fn plan_with_remedy(&self, remedy: &Remedy) -> Option<Plan> {
         trial::load(&remedy.applied_to(&self.finding.shrunk.file)).ok()
     }

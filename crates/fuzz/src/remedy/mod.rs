@@ -63,6 +63,14 @@ pub struct RemedyReport {
     pub(crate) partial: Option<PartialRemedy>,
 }
 
+impl RemedyReport {
+    fn has_failed_first_counterexample(&self, remedy: &Remedy) -> bool {
+        self.rejected.iter().any(|(rejected, reason)| {
+            rejected == remedy && *reason == RemedyRejection::FailsFirstCounterexample
+        })
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemedyVerdict {
     Found(Box<RemedyEvidence>),
@@ -163,6 +171,7 @@ impl Campaign {
         let mut report = search.run(progress);
         if matches!(report.verdict, RemedyVerdict::NoneFound | RemedyVerdict::SearchLimitReached(_))
         {
+            search.candidates.retain(|remedy| !report.has_failed_first_counterexample(remedy));
             report.partial = search.partial_remedy(progress);
         }
         report
@@ -346,26 +355,26 @@ impl<'a> RemedySearch<'a> {
     /// Finds the smallest candidate that ends the first counterexample, and tests it on all of them.
     fn partial_remedy(&self, progress: &PhaseProgress) -> Option<PartialRemedy> {
         progress.add_work(self.candidates.len());
-        let first = &self.counterexamples[0];
         for remedy in &self.candidates {
-            let ends_first = first.fails_with(remedy) == Some(false)
-                && self.changed_campaign(remedy).is_ok()
-                && first
-                    .test(remedy)
-                    .is_some_and(|test| test.passes() && test.failures.is_improvement());
-            if !ends_first {
+            let Some(first) = self.confirm_on_first(remedy) else {
                 progress.advance();
                 continue;
-            }
-            let counterexamples = self
-                .counterexamples
-                .iter()
-                .filter_map(|counterexample| counterexample.test(remedy))
-                .collect();
+            };
+            let others = self.counterexamples[1..].iter().filter_map(|other| other.test(remedy));
+            let counterexamples = std::iter::once(first).chain(others).collect();
             let partial = PartialRemedy { remedy: remedy.clone(), counterexamples };
             return (!self.token.is_cancelled()).then_some(partial);
         }
         None
+    }
+
+    /// Returns the evidence that `remedy` ends the first counterexample, if it does.
+    fn confirm_on_first(&self, remedy: &Remedy) -> Option<CounterexampleTest> {
+        let first = &self.counterexamples[0];
+        if first.fails_with(remedy)? || self.changed_campaign(remedy).is_err() {
+            return None;
+        }
+        first.confirm(remedy).filter(|test| test.failures.is_improvement())
     }
 
     /// Tests one candidate, starting with the cheapest checks.
@@ -391,11 +400,7 @@ impl<'a> RemedySearch<'a> {
 
         let mut tests = Vec::new();
         for (index, counterexample) in self.counterexamples.iter().enumerate() {
-            let test = counterexample.test(remedy).ok_or(RemedyRejection::Untestable)?;
-            if !test.passes() {
-                return Err(rejection(index));
-            }
-            tests.push(test);
+            tests.push(counterexample.confirm(remedy).ok_or(rejection(index))?);
         }
         if self.token.is_cancelled() {
             return Ok(RemedyVerdict::Cancelled(None));

@@ -166,7 +166,7 @@ impl ParsedCase {
     }
 
     /// Returns a copy in which `change` has edited the entries from the fixed ones to index `end`.
-    pub(super) fn map_entries(&self, end: usize, change: impl Fn(&mut Entry)) -> ParsedCase {
+    pub(super) fn map_entries(&self, end: usize, mut change: impl FnMut(&mut Entry)) -> ParsedCase {
         let mut case = self.clone();
         for step in &mut case.steps[self.fixed_steps..end] {
             let Some(mut entry) = step.entry.clone() else { continue };

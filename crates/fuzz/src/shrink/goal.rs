@@ -85,6 +85,7 @@ impl RunLength {
 pub(super) struct ShrinkGoal<'a> {
     pub(super) target: &'a Signature,
     pub(super) run_length: RunLength,
+    pub(super) node_timeout: Span,
     /// The extra conditions that apply if the target is a promise.
     guard: Option<PromiseGuard<'a>>,
     /// The bugs without which a candidate must pass.
@@ -100,7 +101,8 @@ impl<'a> ShrinkGoal<'a> {
         required_bugs: Option<&'a InjectedBugs>,
     ) -> Option<(ShrinkGoal<'a>, CaseFailure)> {
         let options = run_length.options(None);
-        let goal = ShrinkGoal { target, run_length, guard: None, required_bugs };
+        let node_timeout = plan.longest_node_timeout();
+        let goal = ShrinkGoal { target, run_length, node_timeout, guard: None, required_bugs };
         if target.promise().is_none() {
             return Some((goal, CaseFailure::of(plan, target, &options)?));
         }
@@ -118,10 +120,17 @@ impl<'a> ShrinkGoal<'a> {
 impl ShrinkCondition for ShrinkGoal<'_> {
     type Failure = CaseFailure;
 
-    fn check(&self, _: &ParsedCase, plan: &Plan, current: &CaseFailure) -> Option<CaseFailure> {
+    fn check(
+        &self,
+        candidate: &ParsedCase,
+        plan: &Plan,
+        current: &CaseFailure,
+    ) -> Option<CaseFailure> {
         let options = self.run_length.options(current.deadline);
         let failure = match &self.guard {
-            Some(guard) => guard.accepts(plan, &options).then(CaseFailure::default)?,
+            Some(guard) => {
+                guard.accepts(&candidate.settings, plan, &options).then(CaseFailure::default)?
+            }
             None => CaseFailure::of(plan, self.target, &options)?,
         };
         self.needs_bugs(plan).then_some(failure)
@@ -200,7 +209,7 @@ impl ShrinkCondition for ScheduleGoal<'_> {
     }
 
     fn adjust(&self, candidate: &mut ParsedCase) {
-        idle::trim_wait_for_faults(candidate, self.gap_max);
+        *candidate = idle::with_short_wait_for_faults(candidate, self.gap_max);
     }
 
     fn check(&self, _: &ParsedCase, plan: &Plan, (): &()) -> Option<()> {

@@ -1,13 +1,23 @@
-//! The shrinking passes that remove idle time from a schedule of delayed steps.
+//! The shrinking passes that remove idle time from a schedule of delayed steps, and from its setup.
 
 use std::ops::Range;
 
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::ending;
-use sim_core::{SharedSort, Span};
+use sim_core::{SharedSort, Span, Time};
 use sim_scenario::step::{Entry, Step};
 
 const SECOND: Span = Span::secs(1);
+/// The length, in node timeouts, to which gaps are shortened. It covers a failover, and the two
+/// timeouts for which a master stays marked as FAIL.
+const GAP_TIMEOUTS: u64 = 4;
+/// Some delays, such as that of a replica's migration, do not depend on the node timeout.
+const GAP_MIN: Span = Span::secs(10);
+
+/// Returns the length to which long gaps are shortened at the first attempt.
+pub(super) fn short_gap(node_timeout: Span) -> Span {
+    node_timeout.times(GAP_TIMEOUTS).max(GAP_MIN)
+}
 
 /// Returns candidates without the steps that start after the violation, which occurs `at` this time
 /// into the script. The first one also stops the clients then.
@@ -64,10 +74,38 @@ pub(super) fn with_short_gaps(case: &ParsedCase, gap_max: Span) -> ParsedCase {
     shorter
 }
 
-/// Ends the wait of a generated schedule no later than `gap_max` after its last fault.
-pub(super) fn trim_wait_for_faults(case: &mut ParsedCase, gap_max: Span) {
+/// Returns a copy whose setup, which ends at the first delayed step, is never idle for much longer
+/// than `gap_max`. Later steps with `at` move along.
+pub(super) fn with_short_setup(case: &ParsedCase, gap_max: Span) -> ParsedCase {
+    let mut is_setup = true;
+    // The position in the shortened script, counting only `at` and fixed waits.
+    let mut now = Span::ZERO;
+    let mut removed = Span::ZERO;
+    case.map_entries(ending::start(case), |entry| {
+        let Entry::Step { at, after, step, .. } = entry else { return };
+        if let Some(at) = at {
+            let mut start = Span(at.0.saturating_sub(removed.0));
+            if is_setup {
+                start = start.min(Span((now + gap_max).0.next_multiple_of(SECOND.0)));
+            }
+            (now, removed) = (start, Span(at.0 - start.0));
+            *at = Time::ZERO + start;
+        }
+
+        is_setup &= after.is_none();
+        let Some(wait) = step.fixed_wait().filter(|_| is_setup) else { return };
+        if wait > gap_max {
+            *step = Step::wait(gap_max);
+            removed = removed + Span(wait.0 - gap_max.0);
+        }
+        now = now + wait.min(gap_max);
+    })
+}
+
+/// Shortens the wait for the delayed faults, so that it ends about `gap_max` after the last one.
+pub(super) fn with_short_wait_for_faults(case: &ParsedCase, gap_max: Span) -> ParsedCase {
     let limit = Span((faults_end(case) + gap_max).0.next_multiple_of(SECOND.0));
-    *case = with_waits_at_most(case, limit);
+    with_waits_at_most(case, limit)
 }
 
 fn faults_end(case: &ParsedCase) -> Span {
@@ -144,8 +182,8 @@ mod tests {
         let schedule = |steps: &[&str]| {
             let mut case = script(&[&["wait 300s"], steps, &STEPS[3..]].concat());
             case.fixed_steps = 1;
-            let mut shorter = with_short_gaps(&case, Span::secs(10));
-            trim_wait_for_faults(&mut shorter, Span::secs(10));
+            let shorter = with_short_gaps(&case, Span::secs(10));
+            let shorter = with_short_wait_for_faults(&shorter, Span::secs(10));
             assert_eq!(lines(&shorter)[0], "wait 300s");
             lines(&shorter)[1..=steps.len()].join(", ")
         };
@@ -156,6 +194,28 @@ mod tests {
 
         let unchanged = ["after 1s flap 7000 | rest every 1s for 40s", "wait 45s"];
         assert_eq!(schedule(&unchanged), unchanged.join(", "));
+    }
+
+    #[test]
+    fn only_the_gaps_of_the_setup_are_shortened_and_later_dates_move_along() {
+        let steps = [
+            "at +100500ms cluster info",
+            "at +103s cluster nodes",
+            "wait 60s",
+            "wait 2s",
+            "at +1h cluster info",
+            "after 30s kill 7000 for 40s",
+            "wait 80s",
+            "at +3800s cluster nodes",
+        ];
+        let shorter = with_short_setup(&script(&[&steps, &STEPS[3..]].concat()), Span::secs(10));
+        let timing = |line: &str| line.split(' ').take(2).collect::<Vec<_>>().join(" ");
+        assert_eq!(
+            Vec::from_iter(lines(&shorter).into_iter().map(timing)).join(", "),
+            "at +10s, at +12500ms, wait 10s, wait 2s, at +35s, after 30s, wait 80s, at +235s, \
+             stop workload, wait 90s, expect invariants"
+        );
+        assert_eq!(with_short_setup(&shorter, Span::secs(10)).steps, shorter.steps);
     }
 
     #[test]

@@ -41,12 +41,6 @@ use sim_scenario::plan::Plan;
 use sim_scenario::step::{Entry, Step};
 use sim_scenario::{Located, ScenarioFile};
 
-/// The length, in node timeouts, to which the gaps of a schedule are shortened. It covers a failover,
-/// and the two timeouts for which a master stays marked as FAIL.
-const GAP_TIMEOUTS: u64 = 4;
-/// Some delays, such as that of a replica's migration, do not depend on the node timeout.
-const GAP_MIN: Span = Span::secs(10);
-
 /// The result of shrinking a test case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShrunkCase {
@@ -214,14 +208,14 @@ pub(crate) fn shrink_faults(
 ) -> ScenarioFile {
     let Some(mut case) = ParsedCase::new(file) else { return file.clone() };
 
-    // Only the generated faults are delayed. The wait for them comes next, and then the ending.
+    // A generated script has the setup, the delayed faults, one wait and the ending, in that order.
     let is_delayed = |step: &ParsedStep| step.delay().is_some();
     let Some(first_fault) = case.steps.iter().position(is_delayed) else { return file.clone() };
     let later_steps = case.steps.iter().rev().take_while(|step| !is_delayed(step)).count();
     case.fixed_steps = first_fault;
     case.ending_len = later_steps.checked_sub(1);
 
-    let gap_max = node_timeout.times(GAP_TIMEOUTS).max(GAP_MIN);
+    let gap_max = idle::short_gap(node_timeout);
     let mut search = ShrinkSearch::new(case, (), ScheduleGoal { gap_max, accepts });
     search.simplify_faults();
     search.case.file()

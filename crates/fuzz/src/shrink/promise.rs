@@ -3,6 +3,8 @@
 //! An invariant checks its own preconditions, but an `expect` step does not. `expect cluster ok`
 //! fails if it runs during a fault, and `expect on 7000 dbsize = 100` fails if no step writes keys.
 
+use std::sync::{Mutex, PoisonError};
+
 use crate::shrink::ending::ScriptClock;
 use crate::trial::promise::{self, is_fault, is_promise};
 use crate::trial::signature::Signature;
@@ -10,8 +12,9 @@ use sim_core::Span;
 use sim_engine::{Counter, NodeNo, settling_bound};
 use sim_runner::interpreter::ClusterView;
 use sim_runner::{Options, WorldView};
+use sim_scenario::ScenarioFile;
 use sim_scenario::condition::Comparison;
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{ProcessAction, Step, WorkloadAssertion, WorkloadOperand};
 
 /// The circumstances of the original failure, which every candidate must preserve.
@@ -23,6 +26,14 @@ pub(super) struct PromiseGuard<'a> {
     original_failure: Option<PromiseFailure>,
     /// Whether the promise holds once the faults are removed.
     needs_faults: bool,
+    /// Caches the last fault-free script that passed, because most candidates differ only in faults.
+    passing_script: Mutex<Option<FaultFreeScript>>,
+}
+
+#[derive(PartialEq)]
+struct FaultFreeScript {
+    settings: ScenarioFile,
+    lines: Vec<String>,
 }
 
 struct PromiseFailure {
@@ -42,7 +53,7 @@ impl<'a> PromiseGuard<'a> {
         options: &Options,
     ) -> Option<PromiseGuard<'a>> {
         let original = failure(plan, target, options)?;
-        let timeout = plan.nodes.iter().map(|node| node.config.node_timeout.span()).max()?;
+        let timeout = plan.longest_node_timeout();
         let recovery = recovery_time(plan, target)
             .min(settling_bound(timeout) + crate::base::data_recovery_time(plan.restart_time()));
         if forbids_lost_writes(plan, target) {
@@ -51,6 +62,7 @@ impl<'a> PromiseGuard<'a> {
                 recovery_time: recovery,
                 original_failure: None,
                 needs_faults: false,
+                passing_script: Mutex::default(),
             });
         }
 
@@ -60,12 +72,14 @@ impl<'a> PromiseGuard<'a> {
             recovery_time: recovery,
             original_failure: Some(original),
             needs_faults,
+            passing_script: Mutex::default(),
         })
     }
 
     /// Returns true if `plan` breaks the promise, and not for a trivial reason.
-    pub(super) fn accepts(&self, plan: &Plan, options: &Options) -> bool {
-        if recovery_time(plan, self.target) < self.recovery_time {
+    pub(super) fn accepts(&self, settings: &ScenarioFile, plan: &Plan, options: &Options) -> bool {
+        let lacks_faults = self.needs_faults && !plan.steps.iter().any(is_fault);
+        if lacks_faults || recovery_time(plan, self.target) < self.recovery_time {
             return false;
         }
         let Some(found) = failure(plan, self.target, options) else { return false };
@@ -77,10 +91,31 @@ impl<'a> PromiseGuard<'a> {
         }
 
         if self.needs_faults {
-            failure(&without_faults(plan), self.target, options).is_none()
+            self.holds_without_faults(settings, plan, options)
         } else {
             found.observed == original.observed
         }
+    }
+
+    fn holds_without_faults(
+        &self,
+        settings: &ScenarioFile,
+        plan: &Plan,
+        options: &Options,
+    ) -> bool {
+        let plan = without_faults(plan);
+        let lines = plan.steps.iter().flat_map(PlannedStep::lines).collect();
+        let script = Some(FaultFreeScript { settings: settings.clone(), lines });
+        let passing_script = || self.passing_script.lock().unwrap_or_else(PoisonError::into_inner);
+        if *passing_script() == script {
+            return true;
+        }
+
+        let holds = failure(&plan, self.target, options).is_none();
+        if holds {
+            *passing_script() = script;
+        }
+        holds
     }
 }
 

@@ -12,6 +12,7 @@ use crate::shrink::goal::{
 use crate::shrink::{added_nodes, ending, idle, nodes, settings, targets, times};
 use crate::trial;
 use crate::trial::find_first::find_first;
+use sim_core::Span;
 use sim_runner::cancellation;
 
 /// A test case with more steps than this, apart from waits and the ending, probably has some that
@@ -37,6 +38,7 @@ pub(super) struct ShrinkSearch<G: ShrinkCondition> {
 impl ShrinkSearch<ShrinkGoal<'_>> {
     /// Removes the clients, steps and idle time that the violation does not need.
     pub(super) fn remove_unneeded_parts(&mut self) {
+        self.shorten_setup();
         self.shorten_recovery();
         self.truncate();
         self.accept_first(settings::without_clients(&self.case));
@@ -49,6 +51,37 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
             self.drop_steps(1);
             self.extra_seeds = 0;
             self.remove_idle_time();
+        }
+        // The gaps around a removed step have merged.
+        self.shorten_setup();
+        self.shorten_wait_for_faults();
+    }
+
+    /// Shortens the long gaps in the setup. Every later candidate and experiment repeats the setup, so
+    /// this is worth a few seeds.
+    fn shorten_setup(&mut self) {
+        self.extra_seeds = RETRY_SEEDS;
+        self.accept_shortest(idle::short_gap(self.goal.node_timeout), idle::with_short_setup);
+        self.extra_seeds = 0;
+    }
+
+    /// Shortens the wait for faults that have been removed. Only a promise needs this, because its
+    /// runs have no deadline.
+    fn shorten_wait_for_faults(&mut self) {
+        if self.goal.target.promise().is_some() {
+            let gap_max = idle::short_gap(self.goal.node_timeout);
+            self.accept_shortest(gap_max, idle::with_short_wait_for_faults);
+        }
+    }
+
+    /// Accepts the shortest variant that still fails, doubling `gap_max` after each one that does not.
+    fn accept_shortest(&mut self, mut gap_max: Span, shorten: fn(&ParsedCase, Span) -> ParsedCase) {
+        loop {
+            let shorter = shorten(&self.case, gap_max);
+            if shorter.steps == self.case.steps || self.accept_first(vec![shorter]) {
+                return;
+            }
+            gap_max = gap_max.times(2);
         }
     }
 
@@ -112,7 +145,7 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
         if self.goal.target.promise().is_some()
             && let Some(index) = ending::final_wait(&self.case)
         {
-            self.accept_repeatedly(|case| times::simpler_durations_at(case, index));
+            self.accept_first(times::shorter_waits_at(&self.case, index));
         }
     }
 

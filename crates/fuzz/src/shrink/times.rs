@@ -36,6 +36,22 @@ pub(super) fn simpler_durations_at(case: &ParsedCase, index: usize) -> Vec<Parse
     simpler_timings(entry).into_iter().filter_map(|entry| case.with_entry(index, entry)).collect()
 }
 
+/// Returns candidates in which the fixed wait at `index` is a shorter round time, the shortest first.
+pub(super) fn shorter_waits_at(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
+    let next_shorter = |&wait: &Span| simpler_spans(wait).into_iter().find(|&other| other < wait);
+    let waits = std::iter::successors(case.steps[index].fixed_wait(), next_shorter).skip(1);
+    let with_wait = |wait| {
+        let mut entry = case.steps[index].entry.clone()?;
+        if let Entry::Step { step, .. } = &mut entry {
+            *step = Step::wait(wait);
+        }
+        case.with_entry(index, entry)
+    };
+    let mut candidates = Vec::from_iter(waits.filter_map(with_wait));
+    candidates.reverse();
+    candidates
+}
+
 /// Returns variants of a step with a simpler start time, followed by variants with a simpler
 /// duration.
 fn simpler_timings(entry: &Entry) -> Vec<Entry> {
@@ -155,6 +171,14 @@ mod tests {
     fn whole_units_step_down_through_round_numbers() {
         let numbers = [0, 1, 2, 4, 5, 6, 10, 11, 45, 90, 102];
         assert_eq!(numbers.map(round_number_below), [0, 0, 1, 3, 3, 5, 5, 10, 30, 50, 100]);
+    }
+
+    #[test]
+    fn the_shortest_wait_comes_first() {
+        let (case, _) = read("wait 17577ms");
+        let candidates = shorter_waits_at(&case, 0);
+        let lines = Vec::from_iter(candidates.iter().map(|case| case.steps[0].text()));
+        assert_eq!(lines.join(", "), "wait 1s, wait 2s, wait 3s, wait 5s, wait 10s, wait 17s");
     }
 
     #[test]

@@ -69,6 +69,10 @@ impl PairedFailures {
         is_futile || self.is_improvement()
     }
 
+    fn next_seeds(self) -> u32 {
+        (self.seeds * 2).max(SEEDS_MIN)
+    }
+
     fn p_value(self) -> f64 {
         let seeds = self.seeds as usize;
         fisher_p_value((self.changed as usize, seeds), (self.unchanged as usize, seeds))
@@ -127,13 +131,19 @@ impl<'a> Experiment<'a> {
     #[must_use]
     pub fn compare(&self, changed: &Plan) -> PairedFailures {
         let mut paired = PairedFailures::default();
-        loop {
-            paired = self.extend(paired, changed, (paired.seeds * 2).max(SEEDS_MIN));
-            let unchanged = FailureCount { failed: paired.unchanged, seeds: paired.seeds };
-            if paired.is_decided() || self.is_exhausted(unchanged) {
-                return paired;
-            }
+        while !self.is_finished(paired) {
+            paired = self.extend(paired, changed, paired.next_seeds());
         }
+        paired
+    }
+
+    /// Like [`Experiment::compare`], but gives up at the first seed that fails with the change.
+    pub(crate) fn compare_fix(&self, changed: &Plan) -> Option<PairedFailures> {
+        let mut paired = PairedFailures::default();
+        while !self.is_finished(paired) {
+            paired = self.extend_fix(paired, changed, paired.next_seeds())?;
+        }
+        Some(paired)
     }
 
     /// Runs a variant of the test case until it fails, or until it would probably have failed.
@@ -159,6 +169,25 @@ impl<'a> Experiment<'a> {
         PairedFailures { seeds, unchanged: self.failures(seeds), changed: previous.changed + more }
     }
 
+    /// Like [`Experiment::extend`], but gives up at the first seed that fails with the change.
+    pub(crate) fn extend_fix(
+        &self,
+        previous: PairedFailures,
+        changed: &Plan,
+        seeds: u32,
+    ) -> Option<PairedFailures> {
+        if (previous.seeds..seeds).into_par_iter().any(|index| self.fails(changed, index)) {
+            return None;
+        }
+        let seeds = seeds.max(previous.seeds);
+        Some(PairedFailures { seeds, unchanged: self.failures(seeds), ..previous })
+    }
+
+    fn is_finished(&self, paired: PairedFailures) -> bool {
+        let unchanged = FailureCount { failed: paired.unchanged, seeds: paired.seeds };
+        paired.seeds > 0 && (paired.is_decided() || self.is_exhausted(unchanged))
+    }
+
     /// Returns true if no seeds are left, or if they are unlikely to bring enough failures.
     fn is_exhausted(&self, FailureCount { failed, seeds }: FailureCount) -> bool {
         let seeds_max = self.outcomes.len() as u32;
@@ -168,17 +197,18 @@ impl<'a> Experiment<'a> {
 
     fn failures(&self, seeds: u32) -> u32 {
         count(0..seeds, |index| {
-            let run = || trial::replay_violates(&self.reseeded(&self.plan, index), self.target);
-            *self.outcomes[index as usize].get_or_init(run)
+            *self.outcomes[index as usize].get_or_init(|| self.fails(&self.plan, index))
         })
     }
 
     fn failures_of(&self, plan: &Plan, indices: Range<u32>) -> u32 {
-        count(indices, |index| trial::replay_violates(&self.reseeded(plan, index), self.target))
+        count(indices, |index| self.fails(plan, index))
     }
 
-    fn reseeded(&self, plan: &Plan, index: u32) -> Plan {
-        with_seed(plan.clone(), self.first_seed() + u64::from(index))
+    /// Runs `plan` with the fresh seed at `index`.
+    fn fails(&self, plan: &Plan, index: u32) -> bool {
+        let reseeded = with_seed(plan.clone(), self.first_seed() + u64::from(index));
+        trial::replay_violates(&reseeded, self.target)
     }
 }
 

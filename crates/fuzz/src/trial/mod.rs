@@ -5,6 +5,7 @@ pub(crate) mod checkpoint;
 mod clients;
 pub(crate) mod coverage;
 pub(crate) mod differences;
+pub(crate) mod early_stop;
 pub(crate) mod experiment;
 pub(crate) mod find_first;
 pub(crate) mod harm;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use crate::trial;
 use crate::trial::signature::Signature;
+use crate::trial::{self, early_stop};
 use sim_core::Time;
 use sim_engine::{WorkloadDriver, WorkloadSummary, World};
 use sim_runner::{
@@ -94,6 +94,9 @@ pub(crate) fn find_failing_run(
     options: &Options,
 ) -> Option<Finished> {
     let mut plan = without_invariant_steps(plan);
+    if plan.steps.iter().all(|planned| early_stop::ignores_successes(&planned.step)) {
+        early_stop::allow(&mut plan);
+    }
     while !cancellation::is_cancelled() {
         let finished = trial::run_until(&plan, options, &|_| false);
         let failed = failed_step(&plan, &finished.summary)?;
