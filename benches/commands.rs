@@ -54,10 +54,12 @@ const SIZES: [(&str, Size); 6] = [
     ("faults", Size { faults: 10 * SMALL.faults, ..SMALL }),
 ];
 
+/// Most failovers break this promise.
+const PROMISE: &str = "'expect workload w longest-outage-ms < 1000'";
 const PLAIN_RUN: &str = "run a.toml";
 
 /// The commands that read a scenario, its listing or its logs.
-const COMMANDS: [&str; 17] = [
+const COMMANDS: [&str; 18] = [
     "run a.toml --format json",
     "run failing.toml",
     "test a.toml",
@@ -70,6 +72,7 @@ const COMMANDS: [&str; 17] = [
     "graph a.toml",
     "sweep a.toml --seeds 1..5 -j1",
     "fuzz a.toml --seeds 1..5 -j1",
+    "fuzz promise.toml --seeds 1..5 -j1",
     "fuzz a.toml --survive=zone --runs 1 -j1",
     "whatif nodes.txt 'kill 7001' --runs 5 -j1",
     "diagnose nodes.txt",
@@ -100,7 +103,7 @@ struct Inputs {
     size: Size,
 }
 
-/// The best times of a task, and of the plain runs beside it, in seconds.
+/// The best wall-clock times of a task and of the plain run, in seconds.
 struct Timing {
     task: f64,
     plain: f64,
@@ -140,6 +143,9 @@ impl Inputs {
         let scenario = size.scenario("'cluster info'");
         fs::write(path.join("a.toml"), &scenario)?;
         fs::write(path.join("failing.toml"), size.scenario("'expect 7000 is master'"))?;
+        // Without faults of its own, the whole script is the setup of each test case.
+        let promise = Size { faults: 0, ..size }.scenario(PROMISE);
+        fs::write(path.join("promise.toml"), promise + "workload = [{ name = 'w' }]")?;
         sim(path, "test a.toml --update")?;
         fs::write(path.join("all.log"), sim(path, "run a.toml --log all")?)?;
 
