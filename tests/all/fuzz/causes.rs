@@ -115,6 +115,7 @@ const CAUSES: &[(&str, &str)] = &[
     ("slot_assigned_during_a_failover", "assignment-without-epoch"),
     ("stale_chain_after_a_sync", "stale-chain-crosses-shards"),
     ("successor_long_before_the_end", "first-successor-becomes-master"),
+    ("successor_votes_again", "successor-votes-again"),
     ("takeover_ties_with_an_election", "takeovers-collide"),
     ("takeover_wins_and_is_replaced", "takeovers-collide"),
     ("two_reshards_without_a_crash", "concurrent-reshards"),

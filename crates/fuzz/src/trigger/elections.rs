@@ -62,6 +62,8 @@ pub(super) struct ElectionHistory {
     epochs_without_vote: BTreeSet<(NodeNo, Epoch)>,
     /// The epochs in which each node has requested votes, even before a restart.
     vote_requests: BTreeSet<(NodeNo, Epoch)>,
+    /// The candidate that each voter has voted for in each epoch.
+    votes: BTreeMap<(NodeNo, Epoch), NodeIx>,
     /// For each replaced master, its latest successor. An entry outlasts the demotion, which a
     /// rival may not have seen.
     successors: BTreeMap<NodeIx, Successor>,
@@ -74,6 +76,7 @@ impl ElectionHistory {
             nodes: vec![NodeElectionState::default(); size],
             epochs_without_vote: BTreeSet::new(),
             vote_requests: BTreeSet::new(),
+            votes: BTreeMap::new(),
             successors: BTreeMap::new(),
             spurious_failovers: 0,
         }
@@ -243,6 +246,17 @@ impl ElectionHistory {
         if cluster.is_replaced(voter) || is_superseded_in_shard(cluster, voter) {
             cluster.fire_cluster_wide(Trigger::ReplacedMasterVotes);
         }
+
+        let contradicts_old_master = self
+            .successors
+            .iter()
+            .filter(|(_, successor)| successor.node == voter)
+            .filter_map(|(&old_id, _)| self.votes.get(&(cluster.view.named(old_id)?, epoch)))
+            .any(|&earlier| earlier != candidate);
+        if contradicts_old_master {
+            cluster.fire_cluster_wide(Trigger::SuccessorVotesAgain);
+        }
+        self.votes.insert((voter, epoch), candidate);
     }
 
     /// Examines the moment at which `node` marks `failed` as FAIL.

@@ -53,6 +53,8 @@ pub(crate) enum IssueTrigger {
     MissedFailBroadcast,
     /// A master votes after it has been replaced.
     ReplacedMasterVotes,
+    /// A promoted replica votes in an epoch in which its old master has voted for another candidate.
+    SuccessorVotesAgain,
     /// A replica skips the election delay before a sibling has announced that the master has failed.
     #[serde(rename = "delay-skipped")]
     ElectionDelaySkipped,
