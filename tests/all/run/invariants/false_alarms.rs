@@ -18,8 +18,10 @@ fn correct_behaviour_is_tested_and_passes() {
         ("granted_slots_ignore_epochs", Invariant::HigherEpochWinsSlot),
         ("late_message_frees_a_slot", Invariant::HigherEpochWinsSlot),
         ("old_master_keeps_its_writes", Invariant::Durability),
+        ("old_master_wins_in_another_shard", Invariant::NoOwnershipRollback),
         ("promotion_is_late", Invariant::ClusterStateRecovers),
         ("replica_is_briefly_down", Invariant::ClusterStateRecovers),
+        ("replica_syncs_after_the_loss", Invariant::Durability),
         ("replicas_outside_the_core", Invariant::Convergence),
         ("reply_arrives_after_migration", Invariant::Durability),
         ("report_is_read_late", Invariant::FailRequiresQuorum),
@@ -34,6 +36,15 @@ fn correct_behaviour_is_tested_and_passes() {
         }
     }
     assert_eq!(wrong, []);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_replica_that_syncs_before_the_loss_holds_the_write() {
+    let path = common::path("tests/data/invariant_exemptions/replica_syncs_after_the_loss.toml");
+    let text = std::fs::read_to_string(path).unwrap();
+    let text = text.replace("after 7s", "after 500ms").replace("7002 | rest", "7002 7003 | rest");
+    assert_eq!(ids(&check_invariants(&text), Invariant::Durability), ["winner-lacked-write"]);
 }
 
 #[test]

@@ -292,13 +292,14 @@ impl FailoverLog {
         deadline: Time,
         report: &mut Report,
     ) {
-        for failover in self.shards.values().filter(|failover| failover.must_not_revert) {
+        for (&shard, failover) in self.shards.iter().filter(|(_, last)| last.must_not_revert) {
             let Some(winner) = core.member(failover.winner) else { continue };
             report.checked(Invariant::NoOwnershipRollback);
 
-            let is_reverted =
-                !core.masters.contains(&winner.id) && core.masters.contains(&failover.old_master);
-            if is_reverted {
+            // The old master may have joined another shard, and have been promoted there.
+            let is_old_master_back = core.masters.contains(&failover.old_master)
+                && core.state.ownership.shard(failover.old_master) == Some(shard);
+            if is_old_master_back && !core.masters.contains(&winner.id) {
                 let slots = core.state.ownership.slots_of(failover.old_master);
                 let witness = slots.first().map(|&(first, _)| first);
                 let nodes = vec![winner.node];

@@ -33,6 +33,8 @@ pub(super) struct ReplicaCopy {
     is_linked: bool,
     /// Whether the replica had also received writes that it never applied (§8.5.3b).
     has_unapplied_writes: bool,
+    /// The time of the full resync that the copy stems from, or zero if there was none.
+    synced_at: Time,
     /// The time at which a full resync replaced the copy.
     discarded_at: Option<Time>,
     /// The keys whose value that resync lowered, although the replica stayed in their shard.
@@ -52,6 +54,8 @@ struct HolderQuery {
     write: WritePosition,
     /// A replica that left the shard before this time does not count.
     lost_at: Time,
+    /// A copy that stems from a full resync after this time does not count.
+    synced_by: Time,
     /// The replication offset at which a stale master discarded the keys of the slot.
     discard_offset: Option<u64>,
 }
@@ -73,6 +77,7 @@ impl WriteHistory {
             offset: server.replication.history.offset,
             is_linked,
             has_unapplied_writes: !is_linked && server.replication.has_dropped_writes,
+            synced_at: self.last_resyncs.get(&node).copied().unwrap_or(Time::ZERO),
             discarded_at: None,
             wiped: BTreeSet::new(),
         })
@@ -91,6 +96,7 @@ impl WriteHistory {
 
     /// Records that a full resync has replaced a node's data.
     pub(super) fn discard_copy(&mut self, node: NodeNo, at: Time, server: &Node, bus: &Bus) {
+        self.last_resyncs.insert(node, at);
         for copy in &mut self.copies {
             if copy.node != node || copy.discarded_at.is_some() {
                 continue;
@@ -139,15 +145,16 @@ impl WriteHistory {
         loss: &WriteLoss,
         event: WriteLossEvent,
     ) -> HolderQuery {
+        let synced_by = event.at;
         let WriteLossCause::StaleMaster { master, .. } = event.cause else {
-            return HolderQuery { write, lost_at: event.at, discard_offset: None };
+            return HolderQuery { write, lost_at: event.at, synced_by, discard_offset: None };
         };
 
         // A stale master's writes are lost from the start, and the event only marks its resync.
         let slot = self.keys[write.key].slot;
         let acked_at = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
         let discard_offset = self.handovers.discard_offset(master, slot, acked_at);
-        HolderQuery { write, lost_at: Time::ZERO, discard_offset }
+        HolderQuery { write, lost_at: Time::ZERO, synced_by, discard_offset }
     }
 
     /// Returns true if a replica had received a write, and its copy survived until the loss.
@@ -165,7 +172,7 @@ impl WriteHistory {
             Some(at) => at >= query.lost_at || copy.wiped.contains(&write.key),
             None => world.node(copy.node).is_some(),
         };
-        if !has_survived {
+        if !has_survived || copy.synced_at > query.synced_by {
             return false;
         }
 

@@ -18,6 +18,8 @@ mod key_history;
 mod lineage;
 mod owners;
 
+use std::collections::BTreeMap;
+
 use crate::network::NodeNo;
 use crate::workload::change_log::{DataChange, ImportedRange};
 use crate::workload::event::WriteLossCause;
@@ -103,6 +105,8 @@ pub(crate) struct WriteHistory {
     resyncs: Vec<FullResyncRecord>,
     /// The data of replicas that have lost their link, if replicas are being tracked.
     copies: Vec<ReplicaCopy>,
+    /// The time of each node's last full resync.
+    last_resyncs: BTreeMap<NodeNo, Time>,
     /// The number of data changes seen so far, used to invalidate each key's cached `BranchTip`.
     changes: u32,
     /// Whether the workload has ever been started. Before it starts, the history only tracks
@@ -127,6 +131,7 @@ impl WriteHistory {
             incidents: Vec::new(),
             resyncs: Vec::new(),
             copies: Vec::new(),
+            last_resyncs: BTreeMap::new(),
             changes: 0,
             has_started: false,
             failovers: 0,
