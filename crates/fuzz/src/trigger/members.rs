@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::trigger::IssueTrigger as Trigger;
 use crate::trigger::history::DetectorContext;
 use crate::trigger::quorum::{
-    flags_as_failing, has_wrong_master_set, is_down_without_failover, keeps_stale_fail,
-    lacks_quorum_of_outdated_set, master_count, misses_successor, serves_with_wrong_quorum,
+    flags_as_failing, has_wrong_master_set, is_down_without_failover, is_slot_owner,
+    keeps_stale_fail, lacks_quorum_of_outdated_set, master_count, misses_successor,
+    serves_with_wrong_quorum,
 };
 use sim_core::{NodeIx, Owners, Span, Time, majority};
 use sim_engine::{Fault, NodeNo, RecordPayload};
@@ -36,6 +37,8 @@ struct MemberState {
     /// True if CLUSTER REPLICATE has taken away the node's last replica.
     has_lost_replica_to_command: bool,
     former_ids: BTreeSet<NodeIx>,
+    /// The peers to which CLUSTER SETSLOT on this node has given a slot while they claimed none.
+    slotless_assignees: BTreeSet<NodeIx>,
     /// The time at which the node removed each peer that an administrator wanted forgotten.
     forgotten_at: BTreeMap<NodeIx, Time>,
     /// The failed masters whose FAIL broadcast could not reach this node.
@@ -148,6 +151,11 @@ impl MemberHistory {
                 self.was_disrupted = true;
             }
             Notice::AdminCommandSucceeded(AdminCommand::Reset) => state.has_been_ok = false,
+            Notice::AdminCommandSucceeded(AdminCommand::SetSlotNode(_, target))
+                if !is_slot_owner(cluster, target) =>
+            {
+                state.slotless_assignees.insert(target);
+            }
             Notice::Slots { to: Some(owner), .. } if view.id() == Some(owner) => {
                 let has_restarted_alone =
                     cluster.node(node).is_restarted && view.known().len() == 0;
@@ -425,7 +433,8 @@ impl MemberHistory {
         {
             cluster.fire(Trigger::LastReplicaReassigned, owner);
         }
-        if lacks_quorum_of_outdated_set(cluster, owner) {
+        let assignees = &self.nodes[owner.index()].slotless_assignees;
+        if lacks_quorum_of_outdated_set(cluster, owner, assignees) {
             cluster.fire_cluster_wide(Trigger::OutdatedQuorumTooLarge);
         }
 

@@ -103,12 +103,19 @@ pub(super) fn serves_with_wrong_quorum(cluster: &DetectorContext, node: NodeNo) 
 }
 
 /// Returns true if `node` reaches a majority of the masters, but a partition has left it counting
-/// so many others that it has no quorum.
-pub(super) fn lacks_quorum_of_outdated_set(cluster: &DetectorContext, node: NodeNo) -> bool {
+/// so many others that it has no quorum. It counts the `assignees` because of an operator instead.
+pub(super) fn lacks_quorum_of_outdated_set(
+    cluster: &DetectorContext,
+    node: NodeNo,
+    assignees: &BTreeSet<NodeIx>,
+) -> bool {
+    let mut counted = counted_masters(cluster, node);
+    counted.retain(|id| !assignees.contains(id) || is_slot_owner(cluster, *id));
+
     let owners = cluster.slot_owners();
     let reachable = owners.iter().filter(|&&owner| cluster.are_connected(node, owner)).count();
     reachable >= majority(owners.len())
-        && reachable < majority(counted_masters(cluster, node).len())
+        && reachable < majority(counted.len())
         && has_wrong_master_set(cluster, node)
 }
 
@@ -130,6 +137,10 @@ pub(super) fn has_wrong_master_set(cluster: &DetectorContext, node: NodeNo) -> b
     owners
         .iter()
         .any(|&owner| cluster.are_cut(node, owner) && counted_masters(cluster, owner) != counted)
+}
+
+pub(super) fn is_slot_owner(cluster: &DetectorContext, id: NodeIx) -> bool {
+    cluster.view.named(id).is_some_and(|node| cluster.claims_slots(node))
 }
 
 fn counted_masters(cluster: &DetectorContext, node: NodeNo) -> BTreeSet<NodeIx> {

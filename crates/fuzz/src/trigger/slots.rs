@@ -205,7 +205,13 @@ impl MigrationHistory {
         slot: Slot,
         target_id: NodeIx,
     ) {
-        let Some(target) = cluster.view.named(target_id) else { return };
+        // An ID that no process has cannot be importing the slot.
+        let Some(target) = cluster.view.named(target_id) else {
+            if let Some(source) = owner_seen_by(cluster, node, slot) {
+                cluster.fire(Trigger::SlotAssignedWithoutImport, source);
+            }
+            return;
+        };
         let seen_role = cluster.view.node(node).role_of(target_id);
         if cluster.is_replica(target) || matches!(seen_role, NodeRole::Replica(_)) {
             cluster.fire_cluster_wide(Trigger::SlotAssignedToReplica);
