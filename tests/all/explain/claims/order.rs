@@ -277,6 +277,14 @@ fn any_partition_and_repair_is_told_in_order() {
 
 #[test]
 #[ignore = "slow"]
+fn a_slot_that_only_its_former_master_refuses_is_not_down_for_all() {
+    let run = Run::of(case(1_438));
+    assert_eq!(run.false_claims(), [""; 0], "{}", run.headline);
+    assert!(run.headline.contains("For clients that stayed with their nodes"), "{}", run.headline);
+}
+
+#[test]
+#[ignore = "slow"]
 fn false_claims_about_order_sides_slots_and_repairs_are_found() {
     let split = ["partition 7000 7004 | 7001 7005 | 7002 7003", "wait 4s", "heal"];
     let quorum = ["kill 7000 7001", "wait 4s", "start 7000", "wait 9s"];

@@ -204,6 +204,8 @@ pub(super) enum ClientScope {
     UsingNewMasters,
     /// The clients that only use masters that still reach a majority.
     UsingConnectedMasters,
+    /// The clients whose node refuses them, although another node serves the slot.
+    StayingWithNodes,
 }
 
 impl SummaryFact<'_> {

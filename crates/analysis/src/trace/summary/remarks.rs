@@ -105,9 +105,9 @@ pub(crate) fn remarks(trace: &Trace<'_>, names: &DisplayNames) -> Vec<String> {
             match service::majority_client_scope(trace, &faults, Time::ZERO, trace.ended_at) {
                 ClientScope::MajoritySide => "did not move to the majority side",
                 ClientScope::UsingNewMasters => "did not move to the new masters",
-                ClientScope::UsingConnectedMasters | ClientScope::All => {
-                    "stayed with their masters"
-                }
+                ClientScope::UsingConnectedMasters
+                | ClientScope::StayingWithNodes
+                | ClientScope::All => "stayed with their masters",
             };
         let amount = match downtime.total() {
             Span::ZERO => "no".to_owned(),

@@ -298,6 +298,7 @@ fn describe_service_change(service: &OutageEnd, when: &str, downtime: Option<Spa
         ClientScope::MajoritySide => "on the majority side, ",
         ClientScope::UsingNewMasters => "for clients that moved to the new masters, ",
         ClientScope::UsingConnectedMasters => "for clients that avoided the cut-off masters, ",
+        ClientScope::StayingWithNodes => "for clients that stayed with their nodes, ",
     };
     let noun =
         if let Access::WritesPostponed(_) = service.access { "a delay" } else { "an outage" };

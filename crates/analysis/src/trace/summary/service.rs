@@ -69,6 +69,10 @@ pub(super) fn collect(
         if clients != ClientScope::MajoritySide && ends_alike {
             clients = ClientScope::All;
         }
+        let mut ongoing = downtime.periods().iter().filter(|period| period.is_ongoing);
+        if clients == ClientScope::All && ongoing.any(|period| period.service.served_by.is_some()) {
+            clients = ClientScope::StayingWithNodes;
+        }
         let (start, _, service) =
             down_intervals(downtime, &slots, is_ongoing).pop().expect("has a period");
         push(to, to.since(start), SummaryFact::ServiceState(OutageEnd { clients, ..service }));
