@@ -90,7 +90,7 @@ const PAIRS: [[(&str, &str); 2]; 10] = [
         ("failover 7000; expect 7000 is master", "Line 6 failed"),
     ],
     [
-        ("set b 1; restart 7003; failover 7003; restart 7000; expect get b = 1", "PASSED"),
+        ("set b 1; restart 7003; failover 7003; restart 7000; expect get b = 1", "EXPOSED"),
         (
             "set b 1; on 7000 7003 config set appendonly no; on 7000 7003 config set save ''; on 7000 7003 config rewrite; restart 7000; expect cluster is ok",
             "LOSES DATA",
@@ -230,6 +230,15 @@ fn a_promise_about_data_does_not_hide_an_outage() {
     let finished = search(&project, "=script");
     finished.assert(0, &["no promise covers an outage", "However, not all slots", "kill of 7001"]);
     assert_replays_fail(&project, &finished);
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_outage_that_breaks_a_promise_is_not_called_uncovered() {
+    search(&script(&["set b 1", "restart 7003", "wait 10s", "expect get b = 1"]), "=node")
+        .assert(0, &["EXPOSED", "A kill of 7000 can be fatal"])
+        .assert_lacks("no promise covers")
+        .assert_lacks("However, not all slots");
 }
 
 #[test]

@@ -30,15 +30,19 @@ pub(super) fn summarise(
         points_completed: &points_completed,
         lines,
     };
-    let windows = |is_unpromised| {
-        let mut results = results.clone();
-        for result in &mut results {
-            result
-                .violated_promises
-                .retain(|&index| procedure.promises[index].is_implicit == is_unpromised);
+
+    // A fault that breaks a written promise is reported for that promise only.
+    let is_written = |index: &usize| !procedure.promises[*index].is_implicit;
+    let mut promised = results.clone();
+    for result in &mut promised {
+        result.violated_promises.retain(is_written);
+    }
+    let mut unpromised = results.clone();
+    for result in &mut unpromised {
+        if result.violated_promises.iter().any(is_written) {
+            result.violated_promises.clear();
         }
-        builder.windows(&results)
-    };
+    }
 
     let promises = procedure.promises.iter().filter(|promise| !promise.is_implicit);
     let inconclusive = results.iter().filter(|result| result.is_inconclusive);
@@ -51,8 +55,8 @@ pub(super) fn summarise(
             .filter(|point| point.targets != FaultTargets::PreviouslyFatal)
             .count(),
         case_count: results.iter().filter(|result| !result.is_inferred).count(),
-        windows: windows(false),
-        outages: windows(true),
+        windows: builder.windows(&promised),
+        outages: builder.windows(&unpromised),
         timed_out: points_completed.iter().any(|&points| points < scan.points.len()),
         is_interrupted: false,
         first_hang: hang.map(|result| builder.example(result)),
