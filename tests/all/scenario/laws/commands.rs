@@ -152,7 +152,9 @@ fn passes_in_the_program(case: &Case) -> Verdict {
     let commands = ["check", "test --update", "timeline", "why", "page -o a.html", &sweep, &sweep];
 
     let command = commands[case.original.seed % commands.len()];
-    let project = Project::with(&[("a.toml", &case.original_text())]);
+    // Unlike the other commands, `sim test` fails by default if a command's error goes unchecked.
+    let text = format!("test.deny-warnings = false\n{}", case.original_text());
+    let project = Project::with(&[("a.toml", &text)]);
     let finished = project.sim(&format!("{command} a.toml"));
     if finished.code != Some(0) {
         let name = command.split(' ').next().unwrap();

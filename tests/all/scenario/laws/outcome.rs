@@ -30,8 +30,10 @@ impl Sink for Terminal {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
             RecordEvent::Output(_, _, text) => self.0.push_str(text),
-            // The echo of the input ends the line of a prompt.
-            RecordEvent::Typed(_) | RecordEvent::Command(_) if !self.0.ends_with('\n') => {
+            // The echo of the input or of a step ends the line of a prompt.
+            RecordEvent::Typed(_) | RecordEvent::Command(_) | RecordEvent::Step(..)
+                if !self.0.ends_with('\n') =>
+            {
                 self.0.push('\n');
             }
             _ => {}
