@@ -50,7 +50,7 @@ pub const FAULTS: &[&str] = &[
     "crash N before send; wait 1ms; disarm N",
     "drop 3 PONG N -> M",
     "drop 1 FAIL N -> M",
-    "drop 1 AUTH-ACK N -> R",
+    "drop 1 AUTH-ACK N -> M",
     "hold PONG N -> M[ for D]",
     "hold PING N -> M; wait D; release N -> M",
     "hold REPLICATION P -> R[ for D]",
