@@ -353,6 +353,18 @@ fn a_run_that_ends_at_a_promotion_says_so() {
 }
 
 #[test]
+fn slots_that_a_new_master_serves_are_told_apart_from_unserved_ones() {
+    let failover = ["redis-cli -p 7003 cluster failover", "wait 3s"];
+    let paused = "For clients that stayed with their nodes, the write pause on slots 0-5460";
+    assert_opening(&failover, &[paused], &["not served"]);
+    assert_opening(
+        &[&["cut 7001 <-> 7003"], &failover[..]].concat(),
+        &[paused, ". Slots 5461-10922 were still not served"],
+        &[],
+    );
+}
+
+#[test]
 fn a_partial_outage_names_its_slots_and_its_masters() {
     let partial = waiting(0, ", cluster-require-full-coverage = false", &["kill 7002"]);
     unwrapped(partial.sim("timeline a.toml")).assert(

@@ -200,6 +200,7 @@ impl Run {
         let mut errors = Vec::new();
         let shards = self.evidence.listings[&before(0)].slot_ranges();
         let mut affected = BTreeSet::new();
+        let mut down_at_end = Vec::new();
         for sentence in self.sentences().filter(|sentence| !sentence.contains("throughout")) {
             let Some(found) =
                 matches(r"(?i)(service returned|no slots were|slots [-\d, and]+ were)", sentence)
@@ -222,13 +223,19 @@ impl Run {
             }
 
             // Only some clients are affected if a scope precedes the slots.
-            let is_for_all = sentence.starts_with(found[0]);
-            for (slot, nodes) in KEY_SLOTS.iter().zip(&self.evidence.writable) {
-                let is_wrong =
-                    if is_named(slot) { is_for_all && !nodes.is_empty() } else { nodes.is_empty() };
-                if sentence.contains("when the run ended") && is_wrong {
-                    errors.push(format!("slot {slot} is writable on {nodes:?}"));
-                }
+            if sentence.contains("when the run ended") {
+                let is_for_all = sentence.starts_with(found[0]);
+                down_at_end.extend(ranges.into_iter().map(|range| (range, is_for_all)));
+            }
+        }
+
+        for (slot, nodes) in KEY_SLOTS.iter().zip(&self.evidence.writable) {
+            let is_wrong = match down_at_end.iter().find(|(range, _)| range.contains(slot)) {
+                Some(&(_, is_for_all)) => is_for_all && !nodes.is_empty(),
+                None => nodes.is_empty() && !down_at_end.is_empty(),
+            };
+            if is_wrong {
+                errors.push(format!("slot {slot} is writable on {nodes:?}"));
             }
         }
 

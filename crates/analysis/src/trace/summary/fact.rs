@@ -77,7 +77,8 @@ pub(super) enum SummaryFact<'s> {
     Obstacle(PhaseKind),
     /// A save or load that kept a master from serving.
     Task(TaskPeriod),
-    Recovered(OutageEnd),
+    /// The state of some slots, if it differs from the one that ends the outage's account.
+    PartialState(OutageEnd),
     ServiceState(OutageEnd),
     /// Stands for the facts that a long account leaves out.
     Omitted {
@@ -228,7 +229,7 @@ impl SummaryFact<'_> {
                 true
             }
             SummaryFact::FailedWithoutSlots { .. }
-            | SummaryFact::Recovered(_)
+            | SummaryFact::PartialState(_)
             | SummaryFact::ServiceState(_) => true,
             _ => self.is_fault(),
         }

@@ -161,7 +161,7 @@ fn omit<'s>(facts: &[TimedFact<'s>], earlier: &[TimedFact<'s>]) -> Vec<TimedFact
     for timed in facts {
         match &timed.fact {
             SummaryFact::Failovers { winners, .. } => failovers += winners.len(),
-            SummaryFact::ServiceState(_) | SummaryFact::Recovered(_) => {
+            SummaryFact::ServiceState(_) | SummaryFact::PartialState(_) => {
                 outages.push(timed.downtime.0)
             }
             fact if fact.is_change() => changes += timed.occurrences,

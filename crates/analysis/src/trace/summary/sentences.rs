@@ -194,7 +194,7 @@ impl<'a> FactPrinter<'a> {
                 return about(winners, format!("replaced {masters}{}", failover_method(*kind)));
             }
             SummaryFact::Obstacle(reason) => return timed(reason.describe_in_past_tense(names)),
-            SummaryFact::Recovered(end) | SummaryFact::ServiceState(end) => {
+            SummaryFact::PartialState(end) | SummaryFact::ServiceState(end) => {
                 describe_service_change(end, when, downtime)
             }
 

@@ -59,7 +59,11 @@ pub(super) fn collect(
         let mut recovered = down_intervals(downtime, &downtime.slots().without(&slots), false);
         recovered.retain(|&(start, end, _)| end.since(start) >= LONG_STALL);
         for (start, end, service) in recovered {
-            push(end, end.since(start), SummaryFact::Recovered(OutageEnd { clients, ..service }));
+            push(
+                end,
+                end.since(start),
+                SummaryFact::PartialState(OutageEnd { clients, ..service }),
+            );
         }
 
         // Without a majority side, clients differ at most in when they notice the outage.
@@ -69,15 +73,34 @@ pub(super) fn collect(
         if clients != ClientScope::MajoritySide && ends_alike {
             clients = ClientScope::All;
         }
-        let mut ongoing = downtime.periods().iter().filter(|period| period.is_ongoing);
-        if clients == ClientScope::All && ongoing.any(|period| period.service.served_by.is_some()) {
-            clients = ClientScope::StayingWithNodes;
+
+        let groups = slots_by_clients(downtime, slots, clients);
+        for (index, &(ref slots, clients)) in groups.iter().enumerate() {
+            let (start, _, service) =
+                down_intervals(downtime, slots, is_ongoing).pop().expect("has a period");
+            let is_last = index + 1 == groups.len();
+            let fact = if is_last { SummaryFact::ServiceState } else { SummaryFact::PartialState };
+            push(to, to.since(start), fact(OutageEnd { clients, ..service }));
         }
-        let (start, _, service) =
-            down_intervals(downtime, &slots, is_ongoing).pop().expect("has a period");
-        push(to, to.since(start), SummaryFact::ServiceState(OutageEnd { clients, ..service }));
     }
     facts
+}
+
+/// Separates the slots that another master would serve from those that are down for all clients.
+fn slots_by_clients(
+    downtime: &Downtime,
+    slots: SlotSet,
+    clients: ClientScope,
+) -> Vec<(SlotSet, ClientScope)> {
+    if clients != ClientScope::All {
+        return vec![(slots, clients)];
+    }
+    let served_elsewhere =
+        downtime.filter(|period| period.is_ongoing && period.service.served_by.is_some()).slots();
+    let unserved = slots.without(&served_elsewhere);
+    let mut groups = vec![(served_elsewhere, ClientScope::StayingWithNodes), (unserved, clients)];
+    groups.retain(|(slots, _)| !slots.is_empty());
+    groups
 }
 
 /// Returns the intervals in which some of the slots were down, with those slots and their state.
