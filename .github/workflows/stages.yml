@@ -20,7 +20,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The browser tests install Debian's Chromium.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Real servers on virtual time turn off address randomisation.
       options: --init --security-opt seccomp=unconfined
     timeout-minutes: ${{ inputs.timeout-minutes }}
@@ -35,6 +35,6 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v6
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
       - run: .ci/run ${{ inputs.arguments }}

@@ -84,7 +84,7 @@ fn typos_and_queries_neither_count_nor_change_the_run() {
     let query = "after 6s redis-cli -p 7000 cluster keyslot a";
     let clean = review(&challenge, &["after 5s kill 7001", query]);
     let noisy = review(&challenge, &[&typos[..], &["after 5s kill 7001", query]].concat());
-    assert!(matches!(&clean.result, AttemptResult::Solved(solution) if solution.steps == 1));
+    std::assert_matches!(&clean.result, AttemptResult::Solved(solution) if solution.steps == 1);
     assert_eq!((&noisy.result, &noisy.scenario), (&clean.result, &clean.scenario));
     assert_eq!(noisy.ignored.len(), typos.len(), "{:?}", noisy.ignored);
     assert!(noisy.ignored[0].1.ends_with("did you mean `kill`?"), "{:?}", noisy.ignored);

@@ -67,10 +67,15 @@ impl CliError {
         CliError::Usage { message: message.into(), hint: hint.to_owned() }
     }
 
-    /// Prints the error and returns the exit code.
-    pub(super) fn report(&self, err: &mut dyn io::Write) -> ExitCode {
+    /// Prints the error.
+    pub(super) fn report(&self, err: &mut dyn io::Write) {
         // If stderr is closed, the exit code still reports the failure.
         let _ = self.print(err);
+    }
+
+    /// Prints the error that ends the program, and returns the exit code.
+    pub(super) fn report_fatal(&self, err: &mut dyn io::Write) -> ExitCode {
+        self.report(err);
         match self {
             CliError::ChildExited(code) | CliError::Partial { exit_code: code, .. } => {
                 ExitCode::from(*code)

@@ -65,7 +65,6 @@ use crate::cli::pipe::ClosablePipe;
 use sim_scenario::escape::sanitised;
 
 /// Runs `sim` with the arguments of the current process.
-#[must_use]
 pub fn main() -> ExitCode {
     let Ok(args) = parse(std::env::args_os().collect()) else { return print_usage() };
     let color = args.color.choice();
@@ -76,11 +75,11 @@ pub fn main() -> ExitCode {
 
     let status = match run(&args, &mut out, &mut err) {
         Ok(status) => status,
-        Err(error) => return error.report(&mut err),
+        Err(error) => return error.report_fatal(&mut err),
     };
     match out.flush() {
         Ok(()) => status.into(),
-        Err(error) => CliError::from(error).report(&mut err),
+        Err(error) => CliError::from(error).report_fatal(&mut err),
     }
 }
 
@@ -96,7 +95,7 @@ fn print_usage() -> ExitCode {
     match printed {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
-        Err(error) => CliError::from(error).report(&mut AutoStream::auto(io::stderr())),
+        Err(error) => CliError::from(error).report_fatal(&mut AutoStream::auto(io::stderr())),
     }
 }
 

@@ -102,9 +102,9 @@ impl NodeId {
     #[must_use]
     pub fn variant(self, mut seed: u64) -> NodeId {
         let mut bytes = self.0;
-        for chunk in bytes[4..].chunks_exact_mut(8) {
+        for chunk in bytes[4..].as_chunks_mut().0 {
             seed = self.hash64(seed);
-            chunk.copy_from_slice(&seed.to_le_bytes());
+            *chunk = seed.to_le_bytes();
         }
         NodeId(bytes)
     }
@@ -134,11 +134,8 @@ impl NodeId {
 
     /// Writes the ID in hexadecimal.
     pub fn write_to(self, out: &mut impl fmt::Write) -> fmt::Result {
-        let mut text = [0; 40];
-        for (pair, byte) in text.chunks_exact_mut(2).zip(self.0) {
-            pair.copy_from_slice(&[HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 15)]]);
-        }
-        out.write_str(std::str::from_utf8(&text).map_err(|_| fmt::Error)?)
+        let pairs = self.0.map(|byte| [HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 15)]]);
+        out.write_str(std::str::from_utf8(pairs.as_flattened()).map_err(|_| fmt::Error)?)
     }
 
     /// Parses an ID from a command argument. Like Redis, this only looks at the first 40 bytes
@@ -158,8 +155,8 @@ impl FromStr for NodeId {
             return Err(ParseNodeIdError);
         }
         let mut bytes = [0; 20];
-        for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
-            *byte = hex_digit(pair[0])? << 4 | hex_digit(pair[1])?;
+        for (byte, &[high, low]) in bytes.iter_mut().zip(digits.as_chunks().0) {
+            *byte = hex_digit(high)? << 4 | hex_digit(low)?;
         }
         Ok(NodeId(bytes))
     }

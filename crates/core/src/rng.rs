@@ -65,13 +65,8 @@ impl Seed {
     #[doc(hidden)]
     #[must_use]
     pub fn stream(self, purpose: RngPurpose, subject: u64, incarnation: u64) -> RngStream {
-        let mut key = [0; 32];
-        for (chunk, word) in
-            key.chunks_exact_mut(8).zip([self.0, purpose as u64, subject, incarnation])
-        {
-            chunk.copy_from_slice(&word.to_le_bytes());
-        }
-        RngStream(ChaCha8Rng::from_seed(key))
+        let key = [self.0, purpose as u64, subject, incarnation].map(u64::to_le_bytes);
+        RngStream(ChaCha8Rng::from_seed(bytemuck::must_cast(key)))
     }
 
     /// Returns the noise function for `purpose` and `subject`.
@@ -227,7 +222,7 @@ impl SimdRng {
     #[inline]
     pub fn new(stream: &mut SmallRngStream) -> SimdRng {
         // xorshift requires a non-zero state.
-        let mut words = || u64x2::new([stream.next_u64() | 1, stream.next_u64() | 1]);
+        let mut words = || u64x2::from_array([stream.next_u64() | 1, stream.next_u64() | 1]);
         SimdRng { state0: [words(), words()], state1: [words(), words()] }
     }
 
@@ -244,7 +239,7 @@ impl SimdRng {
 
             // Normalise the byte order so that big-endian machines produce the same numbers.
             let words = (next + previous).to_array().map(u64::to_le);
-            i16x8::new(bytemuck::must_cast::<_, [i16; 8]>(words).map(i16::from_le))
+            i16x8::from_array(bytemuck::must_cast::<_, [i16; 8]>(words).map(i16::from_le))
         })
     }
 }

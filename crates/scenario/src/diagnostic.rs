@@ -10,7 +10,7 @@ use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 
 use crate::characters;
 use crate::escape::sanitised;
-use crate::source::{ByteSpan, Source, char_start};
+use crate::source::{ByteSpan, Source};
 use crate::table_hints::table_hint;
 use crate::units::plural;
 
@@ -269,10 +269,10 @@ fn render_at(level: Level<'static>, source: &Source, diagnostic: &Diagnostic) ->
 /// beginning.
 fn local_span(span: &ByteSpan, start: usize, text: &str) -> ByteSpan {
     const MARKED_MAX: usize = 300;
-    let from = char_start(text, span.start.saturating_sub(start));
-    let to = char_start(text, span.end.saturating_sub(start)).max(from);
+    let from = text.floor_char_boundary(span.start.saturating_sub(start));
+    let to = text.floor_char_boundary(span.end.saturating_sub(start)).max(from);
     let line = text[from..to].find('\n').unwrap_or(to - from);
-    if line > MARKED_MAX { from..char_start(text, from + MARKED_MAX / 4) } else { from..to }
+    if line > MARKED_MAX { from..text.floor_char_boundary(from + MARKED_MAX / 4) } else { from..to }
 }
 
 #[cfg(test)]

@@ -162,18 +162,12 @@ impl Source {
     #[must_use]
     pub fn location(&self, offset: usize) -> SourceLocation<'_> {
         let piece = self.piece(offset);
-        let within = char_start(&piece.text, offset - piece.start);
+        let within = piece.text.floor_char_boundary(offset - piece.start);
         let line_starts = piece.line_starts();
         let line = line_starts.partition_point(|&start| start <= within);
         let column = piece.text[line_starts[line - 1]..within].chars().count() + 1;
         SourceLocation { name: &piece.name, line, column }
     }
-}
-
-/// Rounds `offset` down to a character boundary, clamping it to the length of `text`.
-pub(super) fn char_start(text: &str, offset: usize) -> usize {
-    let near = offset.min(text.len());
-    (0..=near).rev().find(|&at| text.is_char_boundary(at)).unwrap_or(0)
 }
 
 #[cfg(test)]

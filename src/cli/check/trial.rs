@@ -143,7 +143,7 @@ mod tests {
             "repeat 100 times: expect cluster ok",
             "setrange key 200000000 x",
         ] {
-            assert!(matches!(stop(step), Some(EarlyStop::OverBudget(_))), "{step}");
+            std::assert_matches!(stop(step), Some(EarlyStop::OverBudget(_)), "{step}");
         }
     }
 }

@@ -22,9 +22,10 @@ const HUNK: Style = AnsiColor::Cyan.on_default();
 /// output are long.
 pub(super) fn render(stored: &str, actual: &str) -> String {
     let diff = TextDiff::configure().timeout(TIMEOUT).diff_lines(stored, actual);
+    let old_lines = Vec::from_iter(diff.iter_old_slices());
     let mut lines = Vec::new();
     for hunk in diff.unified_diff().context_radius(CONTEXT_LINES).iter_hunks() {
-        let label = hunk_label(hunk.ops(), diff.old_slices()).unwrap_or_default();
+        let label = hunk_label(hunk.ops(), &old_lines).unwrap_or_default();
         lines.push(format!("{HUNK}{}{HUNK:#}{label}", hunk.header()));
         for change in hunk.ops().iter().flat_map(|op| diff.iter_inline_changes(op)) {
             lines.push(render_line(&change));

@@ -84,7 +84,7 @@ fn built_in_scenarios_give_the_same_run_step_by_step() {
 fn a_timeout_has_plain_names() {
     let plan = plan(&["wait until 7000 is fail within 1s"]);
     let finished = run(&plan, &Options::default(), &mut Silence);
-    assert!(matches!(finished.summary.ending, Ending::TIMED_OUT));
+    std::assert_matches!(finished.summary.ending, Ending::TIMED_OUT);
     assert_eq!(finished.violations(), None);
     assert_eq!(transcript(&plan).unwrap_err().kind(), ErrorKind::TimedOut);
     assert_eq!(Cluster::from_plan(&plan).unwrap_err().kind(), ErrorKind::TimedOut);

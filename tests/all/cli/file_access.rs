@@ -42,7 +42,7 @@ fn an_outside_file_is_named_but_never_quoted() {
         for content in contents {
             project.write("note.txt", content);
             let finished = project.sim("check in/a.toml");
-            assert!(matches!(finished.code, Some(0 | 2)), "{finished:?}");
+            std::assert_matches!(finished.code, Some(0 | 2), "{finished:?}");
             let notes = finished.stderr.matches(".txt, which is outside the scenario's directory");
             assert_eq!(notes.count(), 1, "{scenario}\n{finished:?}");
             finished.assert_lacks(SECRET);

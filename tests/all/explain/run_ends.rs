@@ -18,7 +18,7 @@ const STARTUP_STAGES: [&str; 6] = ["0s", "800us", "1800us", "2800us", "3800us", 
 fn assert_commands_show(text: &str) {
     let project = Project::with(&[("s.toml", text)]);
     let run = project.sim("run s.toml");
-    assert!(matches!(run.code, Some(0 | 1)), "{text}\n{run:?}");
+    std::assert_matches!(run.code, Some(0 | 1), "{text}\n{run:?}");
 
     for command in [
         "timeline s.toml --full",

@@ -40,7 +40,7 @@ fn a_defect_with_the_symptoms_of_a_known_weakness_is_new() {
 fn an_unrelated_defect_leaves_a_weakness_known() {
     let steps = ["cut 7000 <-> 7005", "redis-cli -p 7005 cluster failover"];
     let cause = blind_cause("pings-introduce", &steps, "cluster-state-recovers");
-    assert!(matches!(cause, ViolationCause::KnownIssue(_)), "{cause}");
+    std::assert_matches!(cause, ViolationCause::KnownIssue(_));
 }
 
 #[test]

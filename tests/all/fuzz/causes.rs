@@ -46,7 +46,7 @@ fn scenarios(folder: &str) -> Vec<String> {
 fn every_collected_weakness_has_a_known_cause() {
     for file in scenarios("scenarios/found") {
         let cause = cause(&format!("scenarios/found/{file}"), &[]);
-        assert!(matches!(cause, Some(ViolationCause::KnownIssue(_))), "{file}: {cause:?}");
+        std::assert_matches!(cause, Some(ViolationCause::KnownIssue(_)), "{file}: {cause:?}");
     }
 }
 

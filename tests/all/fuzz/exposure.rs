@@ -52,7 +52,7 @@ fn check_random_kills(procedure: &Procedure, version: &str, kills: u32, windows:
         let all = Vec::from_iter(steps.iter().map(String::as_str).chain(ending));
         let text = format!("{header}script.strict = false\nscript.steps = {all:?}");
         let finished = Project::with(&[("a.toml", &text)]).sim("run a.toml");
-        assert!(matches!(finished.code, Some(0 | 1)), "{finished:?}");
+        std::assert_matches!(finished.code, Some(0 | 1), "{finished:?}");
         finished.code == Some(1)
     };
 
@@ -225,7 +225,7 @@ fn a_redis_cli_that_hangs_is_a_result() {
         ],
     );
     let finished = unwrapped(project.sim("fuzz a.toml --survive"));
-    assert!(matches!(finished.code, Some(0 | 1)), "{finished:?}");
+    std::assert_matches!(finished.code, Some(0 | 1), "{finished:?}");
     assert!(finished.stdout.contains("each of 6 nodes"), "{finished:?}");
     assert!(finished.stdout.contains("waiting"), "{finished:?}");
 }

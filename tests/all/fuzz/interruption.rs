@@ -60,11 +60,11 @@ fn each_phase_of_a_random_search_is_left_unfinished_and_resumes() {
     };
 
     let unfinished = search(|activity| matches!(activity, CampaignActivity::Searching(_)));
-    assert!(matches!(unfinished[..], [UnfinishedWork::Cases { count: 1, .. }]), "{unfinished:?}");
+    std::assert_matches!(unfinished[..], [UnfinishedWork::Cases { count: 1, .. }]);
     assert_incomplete();
 
     let unfinished = search(|activity| matches!(activity, CampaignActivity::Shrinking(_)));
-    assert!(matches!(unfinished[..], [UnfinishedWork::Shrinking { .. }]), "{unfinished:?}");
+    std::assert_matches!(unfinished[..], [UnfinishedWork::Shrinking { .. }]);
     assert_incomplete();
 
     let unfinished = search(|activity| matches!(activity, CampaignActivity::RerunningFindings(_)));

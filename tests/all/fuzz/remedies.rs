@@ -129,7 +129,7 @@ fn a_cancelled_search_confirms_no_remedy() {
         let findings = std::slice::from_ref(&first);
         let progress = PhaseProgress::default();
         let report = campaign.search_remedy(&stats, findings, Seed(12), &token, &progress);
-        assert!(matches!(report.verdict, RemedyVerdict::Cancelled(_)), "{report:?}");
+        std::assert_matches!(report.verdict, RemedyVerdict::Cancelled(_), "{report:?}");
         assert!(remedy::text(&report).contains("cut short"));
     }
 }

@@ -256,7 +256,7 @@ fn a_failed_promise_is_explained_by_its_lost_write() {
 fn reaching_the_time_limit_is_a_normal_end() {
     let project = Project::with(&[]);
     let finished = project.sim("fuzz --for 200ms --jobs 1 --out hunt");
-    assert!(matches!(finished.code, Some(0 | 1 | 3)), "{finished:?}");
+    std::assert_matches!(finished.code, Some(0 | 1 | 3), "{finished:?}");
     // The search announces itself, and a slow machine also logs its progress.
     let messages = finished.stderr.lines().filter(|line| !line.starts_with("running "));
     assert_eq!(messages.count(), 1, "{finished:?}");

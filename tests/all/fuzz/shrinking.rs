@@ -38,7 +38,7 @@ fn a_later_fault_adds_no_harm() {
 fn a_cut_that_heals_at_the_deadline_keeps_its_name() {
     let (file, target) = failing("known_called_new", &[]);
     let cause = ViolationOrigin::of(&file, &target).cause;
-    assert!(matches!(cause, ViolationCause::KnownIssue(_)));
+    std::assert_matches!(cause, ViolationCause::KnownIssue(_));
 
     let shrunk = sim_fuzz::shrink(&file, &target).unwrap();
     assert_eq!(shrunk.cause, cause);

@@ -100,7 +100,7 @@ fn a_blocked_reader_claims_an_entry_once_it_is_idle() {
     served.sim("wait 501s");
     let reply = reader.receive();
     let entry = element(&reply, &[0, 1, 0]);
-    assert!(matches!(element(entry, &[2]), Reply::Int(500_000..=500_200)), "{entry:?}");
+    std::assert_matches!(element(entry, &[2]), Reply::Int(500_000..=500_200), "{entry:?}");
     assert_eq!(element(entry, &[3]), &Reply::Int(1));
 }
 

@@ -15,7 +15,7 @@ fn passes_on(server: &Path, project: &Project, args: &str, seed: u64) -> bool {
     let shown = project.sim(&format!("fuzz a.toml --survive {args} --show {seed}"));
     project.write("b.toml", &shown.stdout.replace("\"expect invariants hold\",", ""));
     let finished = project.sim(&format!("run b.toml --server {}", server.display()));
-    assert!(matches!(finished.code, Some(0 | 1)), "{finished:?}");
+    std::assert_matches!(finished.code, Some(0 | 1), "{finished:?}");
     finished.code == Some(0)
 }
 

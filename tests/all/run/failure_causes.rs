@@ -9,7 +9,7 @@ fn error_of(limit: &str, steps: &str) -> String {
     let steps: Vec<&str> = steps.split("; ").collect();
     let project = Project::with(&[("a.toml", &format!("limit = '{limit}'\n{}", text("", &steps)))]);
     let output = project.command("run -q a.toml").output().unwrap();
-    assert!(matches!(output.status.code(), Some(1 | 3)), "{output:?}");
+    std::assert_matches!(output.status.code(), Some(1 | 3), "{output:?}");
     String::from_utf8(output.stderr).unwrap().split_whitespace().collect::<Vec<_>>().join(" ")
 }
 

@@ -275,7 +275,7 @@ fn no_field_of_info_is_read_as_a_key() {
             fields.filter(is_fixed).map(|it| format!("expect 7000 {it} = 1")).collect();
         assert!(steps.len() > 100);
         for step in plan(&steps.iter().map(String::as_str).collect::<Vec<_>>()).steps {
-            assert!(matches!(step.step, step::Step::ExpectReply(_)), "{}", step.text);
+            std::assert_matches!(step.step, step::Step::ExpectReply(_), "{}", step.text);
         }
     }
 }
@@ -358,7 +358,7 @@ fn any_real_version_is_accepted_with_a_note() {
     {
         let plan = load(&text(&format!("{CLUSTER}version = {written}\n"), &["wait 1s"]));
         assert_eq!(plan.version().to_string(), model);
-        assert!(matches!(&plan.notes[..], [note] if note.contains(model)), "{:?}", plan.notes);
+        std::assert_matches!(&plan.notes[..], [note] if note.contains(model));
     }
     assert_eq!(plan(&["upgrade all to redis-7.4.7"]).notes, [""; 0]);
     assert!(plan(&["upgrade all to 7.4"]).notes[0].contains("`redis-7.4`"));

@@ -124,7 +124,10 @@ fn only_unreplicated_writes_are_lost_in_a_failover() {
     assert_eq!((writes.acknowledged, writes.undecided), (3, 0));
     let lost: Vec<_> = writes.lost.iter().map(|lost| (lost.command, lost.key.as_str())).collect();
     assert_eq!(lost, [("set", "a"), ("exec", "{a}2")]);
-    assert!(matches!(writes.lost[0].cause, WriteLossCause::Failover { successor: NodeNo(5), .. }));
+    std::assert_matches!(
+        writes.lost[0].cause,
+        WriteLossCause::Failover { successor: NodeNo(5), .. }
+    );
     assert_eq!(writes.lost[0].sent_after_replacement, None);
 
     let answer = "The write SET a, acknowledged by 7002, is lost, because 7005 was promoted";
@@ -487,7 +490,7 @@ fn a_new_error_is_no_recovery() {
     };
     assert_fails(&[PRODUCER, script], "kill 7002", "script 63143b6f on `a` kept getting NOSCRIPT");
     let routine = Worker { setup: &[], work: &["INCR a"], ..PRODUCER };
-    assert!(matches!(recovery(&[PRODUCER, routine], "kill 7002"), WorkRecovery::After(_)));
+    std::assert_matches!(recovery(&[PRODUCER, routine], "kill 7002"), WorkRecovery::After(_));
 }
 
 #[test]
@@ -534,7 +537,7 @@ fn a_producer_does_not_hide_a_consumer_or_a_subscriber() {
         let broken = Worker { setup, work: &[], reconnect: None };
         let correct = Worker { reconnect: Some(setup), ..broken };
         assert_fails(&[PRODUCER, broken], fault, expected);
-        assert!(matches!(recovery(&[PRODUCER, correct], fault), WorkRecovery::After(_)));
+        std::assert_matches!(recovery(&[PRODUCER, correct], fault), WorkRecovery::After(_));
         assert!(!matches!(recovery(&[PRODUCER, correct, broken], fault), WorkRecovery::After(_)));
     }
 }

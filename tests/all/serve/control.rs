@@ -110,7 +110,7 @@ fn a_client_can_end_a_step_and_pipelined_replies_stay_in_order() {
     requester.send(&["PING"]);
     assert_eq!(client.call(&["RPUSH", "b", "apples"]), Reply::Int(1));
     assert_eq!(requester.receive(), Reply::bulk("1) \"b\"\n2) \"apples\"\n"));
-    assert!(matches!(requester.receive(), Reply::Bulk(_)));
+    std::assert_matches!(requester.receive(), Reply::Bulk(_));
     assert_eq!(requester.receive(), pong());
     assert_replays(&mut served, Ending::Done);
 }

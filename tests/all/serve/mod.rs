@@ -46,7 +46,7 @@ fn assert_client_survives_a_failover(speed: &str) -> Duration {
     let refused = TcpStream::connect(("127.0.0.1", master)).map(drop);
     assert_eq!(refused.map_err(|error| error.kind()), Err(ErrorKind::ConnectionRefused));
     let waited = served.sim(&format!("wait until {replica} sees {replica} master within 20s"));
-    assert!(matches!(&waited, Reply::Status(text) if text.starts_with("OK after ")), "{waited:?}");
+    std::assert_matches!(&waited, Reply::Status(text) if text.starts_with("OK after "));
     let mut client = Client::connect(replica);
     assert_eq!(client.call(&["GET", "b"]), Reply::bulk("apples"));
     let elapsed = begun.elapsed();
@@ -154,12 +154,12 @@ fn client_partition_does_not_affect_the_bus() {
     write_command(&args(["PING"]), &mut bytes);
     client.stream.write_all(&bytes).unwrap();
     let silence = client.read(&mut [0; 16]).unwrap_err().kind();
-    assert!(matches!(silence, ErrorKind::WouldBlock | ErrorKind::TimedOut), "{silence:?}");
+    std::assert_matches!(silence, ErrorKind::WouldBlock | ErrorKind::TimedOut);
     let address = ([127, 0, 0, 1], port).into();
     let refused = TcpStream::connect_timeout(&address, Duration::from_millis(200)).map(drop);
     assert_eq!(refused.map_err(|error| error.kind()), Err(ErrorKind::TimedOut));
     // The cluster bus is unaffected.
-    assert!(matches!(served.sim("wait 20s"), Reply::Status(_)));
+    std::assert_matches!(served.sim("wait 20s"), Reply::Status(_));
     assert_eq!(served.sim(&format!("expect {other} sees {port} connected")), Reply::ok());
     assert_eq!(served.sim(&format!("heal clients <-> {port}")), Reply::ok());
     client.stream.set_read_timeout(Some(crate::support::served::HANG_GUARD)).unwrap();
@@ -225,7 +225,7 @@ mod wall_clock {
         let mut client = Client::connect(first);
         assert_eq!(client.call(&["CLUSTER", "MEET", "127.0.0.1", &outside]), Reply::ok());
         let assert_ok = |reply: Reply| {
-            assert!(matches!(&reply, Reply::Status(text) if text.starts_with("OK")), "{reply:?}");
+            std::assert_matches!(&reply, Reply::Status(text) if text.starts_with("OK"));
         };
         assert_ok(one.sim(&format!("wait until {first} sees {outside} master within 20s")));
         assert_ok(other.sim(&format!("wait until {outside} state ok within 20s")));

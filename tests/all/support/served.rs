@@ -105,7 +105,7 @@ pub fn assert_replays(served: &mut Served, ending: Ending) {
 /// Asserts that a step has succeeded, however long it took.
 #[track_caller]
 pub fn assert_ok(reply: &Reply) {
-    assert!(matches!(reply, Reply::Status(text) if text.starts_with("OK")), "{reply:?}");
+    std::assert_matches!(reply, Reply::Status(text) if text.starts_with("OK"));
 }
 
 impl Drop for Served {

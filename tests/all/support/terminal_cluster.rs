@@ -38,7 +38,7 @@ impl TerminalCluster {
             let started = cluster.stage.world.start(NodeNo(number as u32));
             // If the recording repeats an address, the duplicate node fails to start, which is
             // harmless.
-            assert!(matches!(started, Ok(()) | Err(FaultError::AddressInUse)), "{started:?}");
+            std::assert_matches!(started, Ok(()) | Err(FaultError::AddressInUse));
         }
         cluster.run(Span::secs(6));
         cluster.fill(start, toy);

@@ -41,7 +41,12 @@ fn reference_solutions_pass_and_empty_ones_fail() {
         assert_eq!(solved.steps, challenge.best_step_count(), "{}", challenge.name);
         assert!(!solved.key_events.is_empty(), "{}", challenge.name);
         let nothing = attempt_with(challenge, "");
-        assert!(matches!(nothing, AttemptResult::Unsolved(_)), "{}: {nothing:?}", challenge.name);
+        std::assert_matches!(
+            nothing,
+            AttemptResult::Unsolved(_),
+            "{}: {nothing:?}",
+            challenge.name
+        );
     }
 }
 
@@ -93,7 +98,7 @@ fn a_mistyped_command_does_not_spoil_a_solution() {
         after 1s redis-cli -p 7003 cluster forget 7000\n\
         after 2s redis-cli -p 7001 cluster forget {7000.id}";
     let result = attempt_with(&Challenge::named("no-heir").unwrap(), steps);
-    assert!(matches!(&result, AttemptResult::Solved(solved) if solved.steps == 2), "{result:?}");
+    std::assert_matches!(&result, AttemptResult::Solved(solved) if solved.steps == 2);
 }
 
 #[test]

@@ -79,8 +79,8 @@ fn each_goal_needs_and_accepts_its_solution() {
         let solved = starter.replace("  \"wait 1m\",\n", &format!("{steps}  \"wait 1m\",\n"));
         let verdict =
             |text: &str| check_goal(goal, name, text.as_bytes()).expect("the scenario should load");
-        assert!(matches!(verdict(&starter), GoalResult::NotReached(_)), "{name}");
-        assert!(matches!(verdict(&solved), GoalResult::Reached(_)), "{name}");
+        std::assert_matches!(verdict(&starter), GoalResult::NotReached(_), "{name}");
+        std::assert_matches!(verdict(&solved), GoalResult::Reached(_), "{name}");
     }
 }
 

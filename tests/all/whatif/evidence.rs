@@ -185,7 +185,7 @@ fn writes_lost_despite_aof_are_not_blamed_on_a_snapshot() {
 fn aof_is_advised_if_info_shows_that_it_is_off() {
     let listing = with_info(&[(MASTER, "aof_enabled:0")]);
     let (prediction, text) = report(&ask(&listing, &["kill 10.1.0.11:6379 for 1s"], &[]));
-    assert!(matches!(prediction.advice.last(), Some(Advice::AppendOnly { .. })), "{text}");
+    std::assert_matches!(prediction.advice.last(), Some(Advice::AppendOnly { .. }), "{text}");
 }
 
 #[test]

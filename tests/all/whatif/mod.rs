@@ -184,7 +184,7 @@ fn short_outage_affects_only_its_own_shard() {
             "{fault}"
         );
         let first = &prediction.advice[..];
-        assert!(matches!(first, [Advice::FailOverFirst { .. }, ..] | []), "{fault}: {first:?}");
+        std::assert_matches!(first, [Advice::FailOverFirst { .. }, ..] | [], "{fault}: {first:?}");
     }
 }
 

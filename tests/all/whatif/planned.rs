@@ -77,7 +77,7 @@ fn a_takeover_is_advised_for_either_of_two_masters_8_5_1() {
             FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running: 1, total: 2 })
         );
         let first = answer.advice.first();
-        assert!(matches!(first, Some(Advice::TakeOver { .. })), "{fault}: {:?}", answer.advice);
+        std::assert_matches!(first, Some(Advice::TakeOver { .. }), "{fault}: {:?}", answer.advice);
     }
 }
 
@@ -126,7 +126,7 @@ fn nofailover_replica_needs_failover_force() {
     assert!(
         matches!(&answer.verdict, FaultOutcome::Stuck(NoRecoveryReason::NoEligibleReplica(all)) if all.len() == 1)
     );
-    assert!(matches!(answer.advice[..], [Advice::ForceFailover { .. }, ..]), "{:?}", answer.advice);
+    std::assert_matches!(answer.advice[..], [Advice::ForceFailover { .. }, ..]);
     let text = render(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(text.contains("its only replica has automatic failover disabled"), "{text}");
     assert!(text.contains("redis-cli -h 10.0.0.2 -p 6380 cluster failover force"), "{text}");
@@ -138,7 +138,7 @@ fn data_loss_on_restart_advises_aof() {
     let answer = answer(&of(THREE_HOSTS, "kill 10.0.0.1:6379 for 1s"));
     assert!(answer.trial.lost_writes().median() > 0);
     let advice = answer.advice.last();
-    assert!(matches!(advice, Some(Advice::AppendOnly { lost }) if lost.worst() == 0), "{advice:?}");
+    std::assert_matches!(advice, Some(Advice::AppendOnly { lost }) if lost.worst() == 0);
 }
 
 /// The outage does not start right away, because a partition is only detected after the node

@@ -336,9 +336,9 @@ struct RejectedResync {
 fn rejected_resyncs(logs: &[NodeLog]) -> UnambiguousMap<NodeId, RejectedResync> {
     let mut rejections = UnambiguousMap::new();
     for (master_log, log) in logs.iter().enumerate() {
-        for pair in log.entries.windows(2) {
-            if let LogFact::ReplicaRequestedSync(address) = &pair[0].fact
-                && let LogFact::SyncMismatch(history) = pair[1].fact
+        for [request, reply] in log.entries.array_windows() {
+            if let LogFact::ReplicaRequestedSync(address) = &request.fact
+                && let LogFact::SyncMismatch(history) = reply.fact
             {
                 rejections
                     .add(history, RejectedResync { master_log, replica_address: address.clone() });

@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn goal_checks_final_state_and_forbidden_steps() {
-        assert!(matches!(judged("'after 1s partition 7000 | rest'"), GoalResult::Reached(_)));
+        std::assert_matches!(judged("'after 1s partition 7000 | rest'"), GoalResult::Reached(_));
         assert_eq!(
             judged("'after 1s kill 7000'"),
             GoalResult::NotReached("`kill 7000` is not allowed in this lesson.".to_owned())

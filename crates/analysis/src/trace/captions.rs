@@ -130,8 +130,8 @@ fn add_texts(
             |&one: &usize, &other: &usize| trace.events[one].at == trace.events[other].at;
         for events in described_events.chunk_by(is_simultaneous) {
             let last = events[events.len() - 1];
-            for index in pushed..=last {
-                builder.push(index, &trace.events[index]);
+            for (index, event) in trace.events[..=last].iter().enumerate().skip(pushed) {
+                builder.push(index, event);
             }
             pushed = last + 1;
             caption

@@ -475,6 +475,6 @@ mod tests {
     #[test]
     fn silence_after_a_failed_wait_is_only_doubtful() {
         let run = WorkProfile { lacks_replicas: true, ..profile(SECOND, None) };
-        assert!(matches!(recovery(&run), WorkRecovery::Inconclusive(_)));
+        std::assert_matches!(recovery(&run), WorkRecovery::Inconclusive(_));
     }
 }

@@ -356,9 +356,9 @@ impl TrafficAudit {
     fn changes_pace_while_waiting(&self, writes: &[SurvivingWrite]) -> bool {
         let mut usual_intervals = Vec::new();
         let mut overdue_intervals = Vec::new();
-        for pair in writes.windows(2) {
-            let previous = &self.commands[pair[0].command];
-            let sent = self.commands[pair[1].command].sent_at;
+        for [earlier, later] in writes.array_windows() {
+            let previous = &self.commands[earlier.command];
+            let sent = self.commands[later.command].sent_at;
             let interval = sent.since(previous.sent_at).0;
             let Some(acknowledged) = previous.acknowledged_at() else { continue };
             if !previous.is_answered_late() {

@@ -113,10 +113,10 @@ impl SlotSet {
     pub fn insert_run(&mut self, first: Slot, last: Slot) {
         let first_word = first.index() / 64;
         let last_word = last.index() / 64;
-        for index in first_word..=last_word {
+        for (index, word) in self.words[..=last_word].iter_mut().enumerate().skip(first_word) {
             let low_bit = if index == first_word { first.index() % 64 } else { 0 };
             let high_bit = if index == last_word { last.index() % 64 } else { 63 };
-            self.words[index] |= (u64::MAX >> (63 - high_bit)) & (u64::MAX << low_bit);
+            *word |= (u64::MAX >> (63 - high_bit)) & (u64::MAX << low_bit);
         }
     }
 
@@ -234,10 +234,8 @@ impl SlotSet {
     #[must_use]
     pub fn from_bytes(bytes: &[u8; SLOTS as usize / 8]) -> SlotSet {
         let mut set = SlotSet::default();
-        for (word, chunk) in set.words.iter_mut().zip(bytes.chunks_exact(8)) {
-            for (shift, byte) in chunk.iter().enumerate() {
-                *word |= u64::from(*byte) << (8 * shift);
-            }
+        for (word, chunk) in set.words.iter_mut().zip(bytes.as_chunks().0) {
+            *word = u64::from_le_bytes(*chunk);
         }
         set
     }
@@ -286,7 +284,7 @@ mod tests {
         assert_eq!(ranges(3), [0..=5_460, 5_461..=10_922, 10_923..=16_383]);
         assert_eq!(ranges(1), [0..=16_383]);
         let seven = [0, 2_341, 4_681, 7_022, 9_362, 11_703, 14_043, 16_384];
-        assert!(ranges(7).into_iter().eq(seven.windows(2).map(|pair| pair[0]..=pair[1] - 1)));
+        assert!(ranges(7).into_iter().eq(seven.array_windows().map(|&[one, next]| one..=next - 1)));
         assert_eq!(ranges(16_385).pop(), Some(16_384..=16_384), "the last range is out of bounds");
         assert_eq!(ranges(0), []);
     }
@@ -351,7 +349,7 @@ mod tests {
             let unrolled: Vec<u16> = set.runs().flat_map(|(a, b)| a.0..=b.0).collect();
             prop_assert!(unrolled.iter().copied().eq(numbers.iter().copied()));
             let runs: Vec<(Slot, Slot)> = set.runs().collect();
-            prop_assert!(runs.windows(2).all(|pair| pair[0].1.0 + 1 < pair[1].0.0), "runs are maximal");
+            prop_assert!(runs.array_windows().all(|[one, next]| one.1.0 + 1 < next.0.0), "runs are maximal");
             let bytes: Vec<u8> = set.bytes().collect();
             let back = SlotSet::from_bytes(bytes.as_slice().try_into().unwrap());
             prop_assert_eq!(back, set);

@@ -213,10 +213,10 @@ mod tests {
             for slot in Slot::all() {
                 prop_assert_eq!(owners.owner(slot), plain[slot.index()]);
             }
-            for pair in owners.runs().windows(2) {
-                prop_assert!(pair[0].last < pair[1].first);
-                let is_adjacent = pair[0].last.0 + 1 == pair[1].first.0;
-                prop_assert!(pair[0].owner != pair[1].owner || !is_adjacent);
+            for [run, next] in owners.runs().array_windows() {
+                prop_assert!(run.last < next.first);
+                let is_adjacent = run.last.0 + 1 == next.first.0;
+                prop_assert!(run.owner != next.owner || !is_adjacent);
             }
         }
 

@@ -198,8 +198,8 @@ mod tests {
                 rule.now += Span::millis(ms);
                 rule.decide(&NetworkConfig::default())
             };
-            assert!(matches!(after(0), SendDecision::Deliver(_)));
-            assert!(matches!(after(stops - 8), SendDecision::Deliver(_)));
+            std::assert_matches!(after(0), SendDecision::Deliver(_));
+            std::assert_matches!(after(stops - 8), SendDecision::Deliver(_));
             assert_eq!(after(stops + 8), SendDecision::Hold);
         }
     }

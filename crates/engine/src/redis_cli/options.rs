@@ -545,9 +545,9 @@ mod tests {
     #[test]
     fn unsupported_modes_are_rejected() {
         let words = ["--scan".to_owned()];
-        assert!(matches!(
+        std::assert_matches!(
             CliOptions::parse(&words, &ShellEnvironment::default(), FIRST),
             Err(OptionError::Unsupported(word)) if word == "--scan"
-        ));
+        );
     }
 }

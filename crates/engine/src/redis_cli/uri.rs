@@ -93,7 +93,7 @@ mod tests {
             ("redis://a%4@x", "Incomplete URI encoding\n"),
             ("redis://a%zz@x", "Illegal character in URI encoding\n"),
         ] {
-            assert!(matches!(parse(uri), Err(OptionError::Error(error)) if error == text), "{uri}");
+            std::assert_matches!(parse(uri), Err(OptionError::Error(error)) if error == text, "{uri}");
         }
     }
 }

@@ -265,11 +265,9 @@ impl<'a> ServingNodes<'a> {
         // The node has lost the slot, but the client stays until it is redirected.
         let access = if state.withholds_redirects() && state.unassigned.owner(slot).is_none() {
             state.access()
-        } else if let Some(pause) = client.held_by {
-            // A postponed write is not redirected until the pause ends (§8.5.4).
-            Access::WritesPostponed(pause)
         } else {
-            return None;
+            // A postponed write is not redirected until the pause ends (§8.5.4).
+            Access::WritesPostponed(client.held_by?)
         };
         Some(SlotService { access, node: Some(home), ..SlotService::UNCLAIMED })
     }

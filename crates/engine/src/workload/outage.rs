@@ -380,7 +380,7 @@ mod tests {
                 }
                 let ranges = &outages.ranges;
                 prop_assert!(ranges[0].first == 0 && ranges[ranges.len() - 1].last == SLOTS - 1);
-                prop_assert!(ranges.windows(2).all(|two| two[0].last + 1 == two[1].first));
+                prop_assert!(ranges.array_windows().all(|[one, next]| one.last + 1 == next.first));
             }
             let all = outages.until(Time(now));
             prop_assert!(all.is_sorted_by_key(|outage| outage.from));

@@ -297,14 +297,14 @@ mod tests {
         let mut effects =
             vec![send(MessageType::Ping), Effect::Sleep(sim_core::Span(1)), save(true)];
         write_before_sending(&mut effects, true);
-        assert!(matches!(effects[2], Effect::SaveConfig { .. }));
+        std::assert_matches!(effects[2], Effect::SaveConfig { .. });
     }
 
     #[test]
     fn aof_is_synced_before_sending_without_save_first() {
         let mut effects = vec![send(MessageType::Ping), save(true), Effect::FsyncAof];
         write_before_sending(&mut effects, false);
-        assert!(matches!(effects[0], Effect::FsyncAof));
-        assert!(matches!(effects[2], Effect::SaveConfig { .. }));
+        std::assert_matches!(effects[0], Effect::FsyncAof);
+        std::assert_matches!(effects[2], Effect::SaveConfig { .. });
     }
 }

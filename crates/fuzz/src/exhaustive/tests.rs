@@ -244,9 +244,9 @@ fn case_numbers_cover_each_schedule_once_per_seed() {
 fn absurd_searches_are_refused() {
     for (partitions, size) in [(4, (3, 1)), (2, (10, 1)), (1, (20, 1)), (1, (50, 5))] {
         let refused = search(SearchBounds::up_to(partitions), size).map(drop);
-        assert!(matches!(refused, Err(InvalidSearch::TooManyPartitions { .. })), "{refused:?}");
+        std::assert_matches!(refused, Err(InvalidSearch::TooManyPartitions { .. }));
     }
     let mut bounds = SearchBounds::up_to(1);
     bounds.grids[0].runs_per_schedule = u32::MAX;
-    assert!(matches!(search(bounds, (3, 1)), Err(InvalidSearch::TooManyCases)));
+    std::assert_matches!(search(bounds, (3, 1)), Err(InvalidSearch::TooManyCases));
 }

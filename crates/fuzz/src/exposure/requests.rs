@@ -130,8 +130,7 @@ fn source_and_target(slot: &SlotMoveRequests<'_>) -> Vec<NodeNo> {
 /// Selects each request that follows one to the source or the target, but only the first MIGRATE.
 fn select_in_slot_move(slot: &SlotMoveRequests<'_>, chosen: &mut BTreeMap<usize, FaultTargets>) {
     let ends = source_and_target(slot);
-    for pair in slot.windows(2) {
-        let ((_, previous), (index, request)) = (pair[0], pair[1]);
+    for &[(_, previous), (index, request)] in slot.array_windows() {
         let has_changed_an_end = previous.node.is_some_and(|node| ends.contains(&node));
         let is_next_batch =
             previous.kind == RequestKind::MoveKeys && request.kind == RequestKind::MoveKeys;

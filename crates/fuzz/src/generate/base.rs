@@ -79,7 +79,9 @@ impl BaseScenario {
             topology: Arc::new(Topology::initial(&plan)),
             timeout,
             restart_time,
-            has_mixed_versions: configs.windows(2).any(|pair| pair[0].version != pair[1].version),
+            has_mixed_versions: configs
+                .array_windows()
+                .any(|[one, next]| one.version != next.version),
             script: None,
             procedure: None,
             source: None,

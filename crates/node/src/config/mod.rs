@@ -538,7 +538,7 @@ mod tests {
         let mut config = Config::default();
         for name in ["include", "LoadModule", "rename-command", "user", "tls-port"] {
             let error = config.set(name, "x").unwrap_err();
-            assert!(matches!(error, ConfigError::NotModelled(_)), "{error}");
+            std::assert_matches!(error, ConfigError::NotModelled(_));
         }
         config.set("list-max-ziplist-entries", "512").unwrap();
         assert_eq!(

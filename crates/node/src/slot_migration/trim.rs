@@ -162,9 +162,9 @@ pub(super) fn range_bounds(slots: &SlotSet) -> Vec<String> {
 /// Parses `first last` slot pairs into a set.
 pub(super) fn parse_ranges(bounds: &[impl AsRef<[u8]>]) -> SlotSet {
     let mut slots = SlotSet::default();
-    for pair in bounds.chunks_exact(2) {
-        if let Some(first) = parse_slot(pair[0].as_ref())
-            && let Some(last) = parse_slot(pair[1].as_ref())
+    for [first, last] in bounds.as_chunks().0 {
+        if let Some(first) = parse_slot(first.as_ref())
+            && let Some(last) = parse_slot(last.as_ref())
         {
             slots.insert_run(first, last);
         }

@@ -31,7 +31,7 @@ impl PeerMarks {
         let Some(group) = group.first_chunk::<MARKS_PER_VECTOR>() else {
             return group.iter().rfold(0, |mask, marks| mask << 1 | u32::from(!marks.has(mark)));
         };
-        let bytes = u8x16::new(group.map(|marks| marks.0));
+        let bytes = u8x16::from_array(group.map(|marks| marks.0));
         (bytes & u8x16::splat(mark)).simd_eq(u8x16::splat(0)).to_bitmask()
     }
 

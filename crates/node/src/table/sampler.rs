@@ -270,7 +270,7 @@ fn select_lanes(random: [i16x8; 2], chances: &[Probability; 16]) -> u8x16 {
 /// Returns the pong offsets of the selected peers, and [`ABSENT`] for the others.
 #[inline]
 fn masked_offsets(pong_offsets: &[u8; 16], selected_mask: u8x16) -> u8x16 {
-    u8x16::new(*pong_offsets).max(u8x16::splat(NEVER_SEEN)) & selected_mask
+    u8x16::from_array(*pong_offsets).max(u8x16::splat(NEVER_SEEN)) & selected_mask
 }
 
 /// The number of 16-peer groups that can be counted before a byte counter overflows.
@@ -388,7 +388,10 @@ mod tests {
             for seed in 0..PACKETS {
                 let (all, _) = sample(&mut hot_state, seed, 30, method);
                 assert_eq!(all.len(), 30);
-                assert!(all.windows(2).all(|pair| pair[0] < pair[1]), "samples should be distinct");
+                assert!(
+                    all.array_windows().all(|[one, next]| one < next),
+                    "samples should be distinct"
+                );
                 for ix in all {
                     kinds[usize::from(ix.0 % 3 == 0) + 2 * usize::from(ix.0 % 7 == 0)] += 1;
                 }

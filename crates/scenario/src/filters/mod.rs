@@ -158,7 +158,7 @@ fn lines(text: &[u8]) -> Vec<&[u8]> {
 
 /// Joins lines, ending each with a newline.
 fn joined<'l>(lines: impl IntoIterator<Item = &'l [u8]>) -> Vec<u8> {
-    lines.into_iter().flat_map(|line| line.iter().copied().chain([b'\n'])).collect()
+    lines.into_iter().flat_map(|line| line.iter().chain(b"\n")).copied().collect()
 }
 
 #[cfg(test)]

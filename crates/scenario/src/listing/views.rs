@@ -294,8 +294,8 @@ impl ListingReader {
         starts: &[usize],
         after: &[TextLine<'t>],
     ) -> usize {
-        for bounds in starts.windows(2) {
-            let entry = entry::read(&words[bounds[0]..bounds[1]], &self.all_ids);
+        for &[start, end] in starts.array_windows() {
+            let entry = entry::read(&words[start..end], &self.all_ids);
             self.record(entry, ListingKind::Nodes);
         }
 

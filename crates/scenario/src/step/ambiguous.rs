@@ -106,12 +106,8 @@ impl<'l> AmbiguousComparison<'l> {
         }
 
         let words = line.words().ok()?;
-        for window in words.windows(3) {
-            if let [name, operator, value] = window
-                && operator.text == "="
-                && !name.quoted
-                && is_ambiguous(&name.text)
-            {
+        for [name, operator, value] in words.array_windows() {
+            if operator.text == "=" && !name.quoted && is_ambiguous(&name.text) {
                 return Some(AmbiguousComparison {
                     line,
                     name: name.clone(),

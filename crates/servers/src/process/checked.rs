@@ -294,11 +294,11 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let foreign = CheckedClient::connect(&Allowlist::new([]), address, TIMEOUT);
-        assert!(matches!(foreign, Err(CheckedClientError::NotAllowed(_))));
+        std::assert_matches!(foreign, Err(CheckedClientError::NotAllowed(_)));
         let mut client =
             CheckedClient::connect(&Allowlist::new([address]), address, TIMEOUT).unwrap();
         let reply = client.call(&args(["CONFIG", "SET", "dir", "elsewhere"]));
-        assert!(matches!(reply, Err(CheckedClientError::NotAllowed(_))));
+        std::assert_matches!(reply, Err(CheckedClientError::NotAllowed(_)));
         drop(client);
         let mut received = Vec::new();
         listener.accept().unwrap().0.read_to_end(&mut received).unwrap();
@@ -312,7 +312,7 @@ mod tests {
             let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
             CheckedCli::start(&allowlist, &group, Path::new("true"), &arguments, false)
         };
-        assert!(matches!(start("-p 7000 --rdb dump"), Err(RealServerError::NotAllowed(_))));
+        std::assert_matches!(start("-p 7000 --rdb dump"), Err(RealServerError::NotAllowed(_)));
         let mut session = start("-p 7000").unwrap();
         assert_eq!(session.send_line("acl save").unwrap_err().subject, "`ACL SAVE`");
         assert_eq!(session.into_output().0, "");
@@ -325,9 +325,9 @@ mod tests {
             let files = ServerFiles { name: "../a:7000", config, nodes_conf };
             prepare_server(&allowlist, &group, Path::new("unused"), 7000, files, Vec::new())
         };
-        assert!(matches!(prepare("hz 10\ndir ..\n", None), Err(RealServerError::NotAllowed(_))));
+        std::assert_matches!(prepare("hz 10\ndir ..\n", None), Err(RealServerError::NotAllowed(_)));
         let foreign = Some("id 127.0.0.1:7001@17001 master");
-        assert!(matches!(prepare("", foreign), Err(RealServerError::NotAllowed(_))));
+        std::assert_matches!(prepare("", foreign), Err(RealServerError::NotAllowed(_)));
         assert_eq!(fs::read_dir(group.directory()).unwrap().count(), 0);
         let server = prepare("hz 10\n", None).unwrap();
         assert_eq!(server.file("redis.conf"), group.directory().join("-.-a-7000/redis.conf"));

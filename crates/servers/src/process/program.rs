@@ -139,8 +139,8 @@ mod tests {
     #[test]
     fn other_programs_are_rejected() {
         let error = ServerProgram::detect(Path::new("/bin/echo")).unwrap_err();
-        assert!(matches!(error, RealServerError::NotAServer { .. }), "{error}");
+        std::assert_matches!(error, RealServerError::NotAServer { .. });
         let error = ServerProgram::detect(Path::new("/no/such/redis-server")).unwrap_err();
-        assert!(matches!(error, RealServerError::CannotRun { .. }), "{error}");
+        std::assert_matches!(error, RealServerError::CannotRun { .. });
     }
 }

@@ -99,8 +99,9 @@ pub(crate) fn own_id(nodes_conf: &str) -> Option<NodeId> {
 /// Returns true if an entry of CLUSTER GETSLOTMIGRATIONS has not reached a final state.
 fn is_running_job(job: &Reply) -> bool {
     let Reply::Array(fields) = job else { return false };
-    let state = fields.chunks_exact(2).find(|pair| pair[0].text() == Some("state"));
-    state.is_some_and(|pair| !matches!(pair[1].text(), Some("success" | "failed" | "cancelled")))
+    let state = fields.as_chunks().0.iter().find(|[name, _]| name.text() == Some("state"));
+    state
+        .is_some_and(|[_, value]| !matches!(value.text(), Some("success" | "failed" | "cancelled")))
 }
 
 /// A view of real servers that fetches each part lazily and caches it.

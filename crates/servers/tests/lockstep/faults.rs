@@ -44,7 +44,7 @@ fn disk_faults_change_the_identity_of_a_node() {
         let id = text(c, 0, "CLUSTER MYID");
         c.apply(&Fault::Snapshot(NODE)).unwrap();
         let refused = c.apply(&Fault::LoseDisk(NODE));
-        assert!(matches!(refused, Err(LockstepError::Fault(FaultError::ReadsNothing))));
+        std::assert_matches!(refused, Err(LockstepError::Fault(FaultError::ReadsNothing)));
         for (stop, fault, keeps_id) in [
             (Fault::PowerOff(NODE), Fault::Heal, true),
             (Fault::Kill(NODE), Fault::LoseDisk(NODE), false),

@@ -57,7 +57,7 @@ fn a_hardware_clock_is_refused() {
         (Mock::new("idle_with_child", &export), "ARM CNTVCT"),
     ] {
         let error = run(&mock.program, 1).unwrap_err();
-        assert!(matches!(&error, LockstepError::HardwareClock { clock, .. } if clock == name));
+        std::assert_matches!(&error, LockstepError::HardwareClock { clock, .. } if clock == name);
         assert!(!error.is_host_problem());
     }
 }

@@ -106,26 +106,26 @@ fn the_temporary_directory_may_have_any_name() {
 #[test]
 fn unsuitable_programs_are_rejected() {
     let error = run(Path::new("/bin/echo"), 1).unwrap_err();
-    assert!(matches!(error, LockstepError::Process(RealServerError::NotAServer { .. })), "{error}");
+    std::assert_matches!(error, LockstepError::Process(RealServerError::NotAServer { .. }));
     let error = run(Path::new("/no/such/server"), 1).unwrap_err();
-    assert!(matches!(error, LockstepError::Process(RealServerError::CannotRun { .. })), "{error}");
+    std::assert_matches!(error, LockstepError::Process(RealServerError::CannotRun { .. }));
     let mock = Mock::new("spin", &["-static"]);
     let error = run(&mock.program, 1).unwrap_err();
-    assert!(matches!(error, LockstepError::StaticallyLinked(_)), "{error}");
+    std::assert_matches!(error, LockstepError::StaticallyLinked(_));
     let mock = Mock::new("spin", &[]);
     let error = run(&mock.wrapper(r#"exec env -i MOCK "$@""#), 1).unwrap_err();
-    assert!(matches!(error, LockstepError::NotPreloaded(_)), "{error}");
+    std::assert_matches!(error, LockstepError::NotPreloaded(_));
     let error = run(&mock.wrapper(r#"setsid MOCK "$@""#), 1).unwrap_err();
-    assert!(matches!(error, LockstepError::LeftProcessGroup(_)), "{error}");
+    std::assert_matches!(error, LockstepError::LeftProcessGroup(_));
     let error = run(&mock.wrapper("exec yes"), 1).unwrap_err();
-    assert!(matches!(error, LockstepError::Process(RealServerError::NotAServer { .. })), "{error}");
+    std::assert_matches!(error, LockstepError::Process(RealServerError::NotAServer { .. }));
     assert_not_listening("idle_with_child");
 }
 
 fn assert_not_listening(behaviour: &str) {
     let mock = Mock::new(behaviour, &[]);
     let error = run(&mock.wrapper(r#"NO_PORT=1 exec MOCK "$@""#), 1).unwrap_err();
-    assert!(matches!(error, LockstepError::NotListening { .. }), "{error}");
+    std::assert_matches!(error, LockstepError::NotListening { .. });
 }
 
 #[test]
@@ -143,15 +143,18 @@ fn error(behaviour: &str) -> LockstepError {
 #[ignore = "slow"]
 fn spinning_is_reported() {
     for behaviour in ["spin", "spin_on_sockets"] {
-        assert!(matches!(error(behaviour), LockstepError::Hung { hang: HangReason::Spinning, .. }));
+        std::assert_matches!(
+            error(behaviour),
+            LockstepError::Hung { hang: HangReason::Spinning, .. }
+        );
     }
 }
 
 #[test]
 fn hangs_and_unsupported_calls_are_reported() {
-    assert!(matches!(error("block"), LockstepError::Hung { hang: HangReason::Blocked(_), .. }));
+    std::assert_matches!(error("block"), LockstepError::Hung { hang: HangReason::Blocked(_), .. });
     for behaviour in ["arm_timer", "start_stray_thread"] {
-        assert!(matches!(error(behaviour), LockstepError::Unsupported { .. }), "{behaviour}");
+        std::assert_matches!(error(behaviour), LockstepError::Unsupported { .. }, "{behaviour}");
     }
 }
 
@@ -243,7 +246,7 @@ fn first_nondeterministic_turn_is_identified() {
 fn configuration_must_pass_the_allowlist() {
     let mock = Mock::new("spin", &[]);
     let error = LockstepCluster::new(&setup(&mock.program, 1, "dir ..\n", 1).unwrap()).unwrap_err();
-    assert!(matches!(error, LockstepError::Process(RealServerError::NotAllowed(_))), "{error}");
+    std::assert_matches!(error, LockstepError::Process(RealServerError::NotAllowed(_)));
 }
 
 fn run_directory(cluster: &LockstepCluster) -> PathBuf {

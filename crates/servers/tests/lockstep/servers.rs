@@ -78,7 +78,7 @@ fn pause_clock_jump_and_sigterm() {
         c.run_for(Span::millis(10)).unwrap();
         assert_eq!(c.read(&client), b"+OK\r\n+OK\r\n");
         let refused = c.write(&client, b"CONFIG SET dir elsewhere\r\n");
-        assert!(matches!(refused, Err(LockstepError::NotAllowed(_))));
+        std::assert_matches!(refused, Err(LockstepError::NotAllowed(_)));
 
         c.jump_clock(node, 200_000_000);
         let Reply::Array(time) = call(c, 0, "TIME") else { panic!("TIME returns an array") };

@@ -34,8 +34,8 @@ pub(super) fn replace(
 pub(super) fn put(db: &mut Db<'_>, key: Key<'_>, pairs: &[Vec<u8>]) -> Result<usize, CommandError> {
     let hash = write_or_create(db, key)?;
     let mut added = 0;
-    for pair in pairs.chunks_exact(2) {
-        added += usize::from(hash.insert(&pair[0], &pair[1]));
+    for [field, value] in pairs.as_chunks().0 {
+        added += usize::from(hash.insert(field, value));
     }
 
     db.server.touch(&key, pairs.len() / 2);

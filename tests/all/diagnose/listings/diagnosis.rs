@@ -75,7 +75,7 @@ fn a_dead_master_without_replicas_has_to_start_again() {
     let diagnosis = diagnosis(&[&text]);
     let findings = diagnosis.findings();
     let report = printed(&diagnosis, &findings);
-    assert!(matches!(findings[0].problem, Problem::NoLiveReplica(_)), "{report}");
+    std::assert_matches!(findings[0].problem, Problem::NoLiveReplica(_), "{report}");
     assert_eq!(findings[0].remedy.as_ref().map(|remedy| remedy.kind), Some(RemedyKind::Start));
     assert!(
         in_one_line(&report).contains(
@@ -91,7 +91,7 @@ fn a_dead_master_without_replicas_has_to_start_again() {
 fn without_a_majority_a_replica_is_promoted_by_force() {
     let third = ("16379 master - 0 1 3 connected", "16379 master,fail - 1 1 3 disconnected");
     let (problem, kind, report) = only_finding(&changed(&[DOWN, third]));
-    assert!(matches!(problem, Problem::NoMajority { total: 3, .. }), "{report}");
+    std::assert_matches!(problem, Problem::NoMajority { total: 3, .. }, "{report}");
     assert_eq!(kind, RemedyKind::TakeOver);
     assert!(report.contains("redis-cli -h 10.0.0.3 -p 6380 cluster failover takeover"), "{report}");
 }
@@ -99,14 +99,14 @@ fn without_a_majority_a_replica_is_promoted_by_force() {
 #[test]
 fn a_dead_master_with_a_replica_is_replaced() {
     let (problem, kind, _) = only_finding(&changed(&[DOWN]));
-    assert!(matches!(problem, Problem::FailoverPending(_)));
+    std::assert_matches!(problem, Problem::FailoverPending(_));
     assert_eq!(kind, RemedyKind::Wait);
 }
 
 #[test]
 fn slots_without_an_owner_go_back_to_their_master() {
     let (problem, kind, report) = only_finding(&changed(&[("5461-10922", "5461-8000 8002-10922")]));
-    assert!(matches!(problem, Problem::UnownedSlots(slots) if slots.len() == 1));
+    std::assert_matches!(problem, Problem::UnownedSlots(slots) if slots.len() == 1);
     assert_eq!(kind, RemedyKind::AddSlots);
     assert!(report.contains("-h 10.0.0.2 -p 6379 cluster addslots 8001"), "{report}");
 }
@@ -115,7 +115,7 @@ fn slots_without_an_owner_go_back_to_their_master() {
 fn interrupted_migration_is_fixed() {
     let to = "0-5460 [93->-2222222222222222222222222222222222222222]";
     let (problem, kind, report) = only_finding(&changed(&[("0-5460", to)]));
-    assert!(matches!(problem, Problem::OpenSlots(moves) if moves.len() == 1));
+    std::assert_matches!(problem, Problem::OpenSlots(moves) if moves.len() == 1);
     assert_eq!(kind, RemedyKind::ClusterFix);
     assert!(report.contains("from 10.0.0.1:6379 to 10.0.0.2:6379"), "{report}");
 }
@@ -125,7 +125,7 @@ fn masters_are_spread_over_hosts() {
     // Move the second master to the host of the first.
     let text = changed(&[("10.0.0.2:6379@16379", "10.0.0.1:6381@16381")]);
     let (problem, kind, report) = only_finding(&text);
-    assert!(matches!(problem, Problem::MastersOnOneHost { total: 3, .. }), "{report}");
+    std::assert_matches!(problem, Problem::MastersOnOneHost { total: 3, .. }, "{report}");
     assert_eq!(kind, RemedyKind::FailOver);
 }
 
@@ -138,7 +138,7 @@ fn a_master_gets_a_replica() {
         .map(|line| format!("{line}\n"))
         .collect();
     let (problem, kind, report) = only_finding(&gone);
-    assert!(matches!(problem, Problem::NoReplica(masters) if masters.len() == 1), "{report}");
+    std::assert_matches!(problem, Problem::NoReplica(masters) if masters.len() == 1, "{report}");
     assert_eq!(kind, RemedyKind::AddNode);
     let spare =
         "dddddddddddddddddddddddddddddddddddddddd 10.0.0.4:6379@16379 master - 0 1 0 connected\n";
@@ -156,7 +156,7 @@ fn a_master_gets_a_replica() {
 fn nodes_that_have_gone_are_forgotten() {
     let gone = "dddddddddddddddddddddddddddddddddddddddd :0@0 slave,noaddr - 1 1 0 disconnected\n";
     let (problem, kind, report) = only_finding(&(HEALTHY.to_owned() + gone));
-    assert!(matches!(problem, Problem::StaleEntries(_)));
+    std::assert_matches!(problem, Problem::StaleEntries(_));
     assert_eq!(kind, RemedyKind::Forget);
     assert!(report.contains("--cluster call 10.0.0.1:6379 cluster forget"), "{report}");
 }
@@ -281,7 +281,7 @@ fn a_shard_whose_nodes_have_all_failed_has_to_start_again() {
     // Redis 8 lists no slots for a shard whose nodes have all failed.
     let one = first.clone() + &shard("5461\n10922", second, "online") + &shard("", third, "fail");
     let (problem, kind, report) = only_finding(&one);
-    assert!(matches!(problem, Problem::NoLiveReplica(masters) if masters.len() == 1), "{report}");
+    std::assert_matches!(problem, Problem::NoLiveReplica(masters) if masters.len() == 1, "{report}");
     assert_eq!(kind, RemedyKind::Start);
     assert!(
         in_one_line(&report).contains(
@@ -329,11 +329,11 @@ fn check_without(away: &[&str]) -> String {
 #[ignore = "slow"]
 fn nodes_that_redis_cli_could_not_reach_need_a_full_listing() {
     let (problem, kind, report) = only_finding(&check_without(&["10.0.0.1:6380", "10.0.0.3:6379"]));
-    assert!(matches!(problem, Problem::NoLiveReplica(masters) if masters.len() == 1), "{report}");
+    std::assert_matches!(problem, Problem::NoLiveReplica(masters) if masters.len() == 1, "{report}");
     assert_eq!(kind, RemedyKind::CollectNodeIds);
     assert!(report.contains("10.0.0.1:6380") && report.contains("10.0.0.3:6379"), "{report}");
     let (problem, kind, report) = only_finding(&check_without(&["10.0.0.1:6380"]));
-    assert!(matches!(problem, Problem::Down(nodes) if nodes.len() == 1), "{report}");
+    std::assert_matches!(problem, Problem::Down(nodes) if nodes.len() == 1, "{report}");
     assert_eq!(kind, RemedyKind::CollectNodeIds);
     assert!(
         report.contains("10.0.0.1:6380 is down, which leaves 10.0.0.3:6379 without a replica"),
@@ -365,7 +365,7 @@ fn node_flagged_pfail_by_one_peer_is_not_assumed_dead() {
     assert!(!report.contains("takeover"), "{report}");
     let other = as_listed_by(HEALTHY, "10.0.0.3:6379@16379");
     let problems = diagnosis(&[&text, &other]).problems();
-    assert!(matches!(&problems[..], [Problem::BrokenBusLink { .. }]), "{problems:?}");
+    std::assert_matches!(&problems[..], [Problem::BrokenBusLink { .. }]);
     let now = sim_scenario::listing::read_for_analysis(&text).unwrap();
     assert!(now.nodes.iter().all(|node| node.is_up));
     assert!(now.notes.iter().any(|note| note.contains("10.0.0.2:6379")), "{:?}", now.notes);
@@ -386,7 +386,7 @@ fn pfail_in_all_listings_means_a_lost_majority() {
     );
     assert_eq!(kind, RemedyKind::CollectListing);
     let problems = diagnosis(&[&text, &as_listed_by(&text, "10.0.0.2:6380@16380")]).problems();
-    assert!(matches!(&problems[..], [Problem::NoMajority { total: 3, .. }]), "{problems:?}");
+    std::assert_matches!(&problems[..], [Problem::NoMajority { total: 3, .. }]);
 }
 
 const NO_FAILOVER: (&str, &str) = ("16380 slave 2222", "16380 slave,nofailover 2222");
@@ -394,7 +394,7 @@ const NO_FAILOVER: (&str, &str) = ("16380 slave 2222", "16380 slave,nofailover 2
 #[test]
 fn nofailover_replica_is_reported() {
     let (problem, kind, report) = only_finding(&changed(&[NO_FAILOVER]));
-    assert!(matches!(problem, Problem::NoFailover(masters) if masters.len() == 1), "{report}");
+    std::assert_matches!(problem, Problem::NoFailover(masters) if masters.len() == 1, "{report}");
     assert_eq!(kind, RemedyKind::EnableFailover);
     assert!(report.contains("1. 10.0.0.3:6380 has automatic failover disabled"), "{report}");
     assert!(

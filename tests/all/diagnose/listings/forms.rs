@@ -83,7 +83,7 @@ fn output_collapsed_by_console_log_is_rejected() {
     for text in folded {
         let (problem, place) = first_error(text);
         assert_eq!(problem, ListingErrorKind::Abbreviated, "{text}");
-        assert!(matches!(place, "Array" | "Object"), "{place}");
+        std::assert_matches!(place, "Array" | "Object");
     }
 }
 
@@ -277,7 +277,12 @@ fn error_replies_are_explained() {
     );
     let shards = fs::read_to_string("tests/data/listings/8.2.3/shards.txt").unwrap();
     let cut = &shards[..shards.rfind("\"role\"").unwrap()];
-    assert!(matches!(first_error(cut).0, ListingErrorKind::Truncated(_)), "{:?}", first_error(cut));
+    std::assert_matches!(
+        first_error(cut).0,
+        ListingErrorKind::Truncated(_),
+        "{:?}",
+        first_error(cut)
+    );
 }
 
 proptest! {

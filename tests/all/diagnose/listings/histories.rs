@@ -27,7 +27,10 @@ fn healthy() -> String {
 #[ignore = "slow"]
 fn the_replica_of_a_forgotten_master_takes_over() {
     let findings = diagnosis(FORGOTTEN).findings();
-    assert!(matches!(&findings[..], [DiagnosisFinding { problem: Problem::Forgotten { .. }, .. }]));
+    std::assert_matches!(
+        &findings[..],
+        [DiagnosisFinding { problem: Problem::Forgotten { .. }, .. }]
+    );
     assert_eq!(
         commands(&findings[0]),
         ["redis-cli -h 10.1.0.14 -p 6379 cluster failover takeover"]
@@ -54,13 +57,13 @@ fn the_most_recent_copy_decides_between_promoting_and_starting() {
     let confirmed = STRANGER.replace("master,noaddr", "master,fail,noaddr");
     let remedy = diagnosis(&confirmed).findings().remove(0).remedy.unwrap();
     let [promote, start, give_up] = &remedy.steps[0][..] else { panic!("{remedy:?}") };
-    assert!(matches!(promote.condition, Some(Precondition::HasKeys(..))));
-    assert!(matches!(promote.case, Some(BranchCase::HasNewestCopy(_))));
+    std::assert_matches!(promote.condition, Some(Precondition::HasKeys(..)));
+    std::assert_matches!(promote.case, Some(BranchCase::HasNewestCopy(_)));
     assert_eq!(promote.safeguards[0].checks[0], "redis-cli -h 10.1.0.14 -p 6379 info");
     assert_eq!(promote.commands, ["redis-cli -h 10.1.0.14 -p 6379 cluster failover force"]);
     assert_eq!(promote.loss, Some(KeyLoss::Unreplicated));
     assert_eq!((start.kind, &start.loss), (RemedyKind::Start, &Some(KeyLoss::SinceLastSave)));
-    assert!(matches!(&give_up.loss, Some(KeyLoss::Slots(slots)) if slots.len() == 5_461));
+    std::assert_matches!(&give_up.loss, Some(KeyLoss::Slots(slots)) if slots.len() == 5_461);
 }
 
 #[test]
@@ -105,10 +108,10 @@ fn moved_pods_meet_at_their_new_addresses() {
 #[test]
 fn no_fix_is_promised_for_an_open_slot_on_a_replica() {
     let findings = diagnosis(OPEN).findings();
-    assert!(matches!(
+    std::assert_matches!(
         &findings[..],
         [DiagnosisFinding { problem: Problem::OpenSlotOnReplica(..), remedy: None, .. }]
-    ));
+    );
 }
 
 #[test]
@@ -118,7 +121,7 @@ fn closing_a_slot_beside_a_failed_master_comes_with_a_warning() {
     let open = open.replace("6-5460", "6-5460 [6->-640d87e741e6aa4c669a82a4cd304787960513ab]");
     let loss = |text: &str| {
         let finding = diagnosis(text).findings().remove(0);
-        assert!(matches!(finding.problem, Problem::OpenSlots(_)), "{finding:?}");
+        std::assert_matches!(finding.problem, Problem::OpenSlots(_), "{finding:?}");
         finding.remedy.unwrap().steps.last().unwrap()[0].loss.clone()
     };
     assert_eq!(loss(&open), None);
@@ -142,18 +145,18 @@ fn details_of_a_listing_prevent_a_healthy_verdict() {
         .replace("0-4 6-5460", "0-16000")
         .replace("5 5461-10922", "16001-16200")
         .replace("10923-16383", "16201-16383");
-    assert!(matches!(&problems(skewed)[..], [Problem::SkewedSlots(_)]));
+    std::assert_matches!(&problems(skewed)[..], [Problem::SkewedSlots(_)]);
     let chained = format!(
         "{}{} 10.1.2.17:6379@16379 slave a17a5326f2e39180944411e24041543fbc693e23 0 1 3 connected\n",
         healthy(),
         "e".repeat(40)
     );
-    assert!(matches!(&problems(chained)[..], [Problem::ChainedReplicas(_)]));
+    std::assert_matches!(&problems(chained)[..], [Problem::ChainedReplicas(_)]);
     let stale = healthy().replace("10.1.1.15", "10.9.9.9");
     let peer = healthy().replace("myself,", "").replace("11:6379@16379 ", "11:6379@16379 myself,");
-    assert!(matches!(&problems(stale + &peer)[..], [Problem::WrongOwnAddress(_)]));
+    std::assert_matches!(&problems(stale + &peer)[..], [Problem::WrongOwnAddress(_)]);
     let info = "# Replication\nrole:slave\nmaster_link_status:down\n";
-    assert!(matches!(&problems(healthy() + info)[..], [Problem::LinkDown(_)]));
+    std::assert_matches!(&problems(healthy() + info)[..], [Problem::LinkDown(_)]);
     let loading = "# Persistence\nloading:1\n# Replication\nrole:slave\n";
-    assert!(matches!(&problems(healthy() + loading)[..], [Problem::Loading(_)]));
+    std::assert_matches!(&problems(healthy() + loading)[..], [Problem::Loading(_)]);
 }

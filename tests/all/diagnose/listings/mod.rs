@@ -224,10 +224,10 @@ fn truncated_listing_is_rejected() {
         let only_replicas = lost.trim().lines().all(|line| line.contains(" slave "));
         assert_eq!(read(left).is_ok(), at_end_of_line && only_replicas, "{left}");
     }
-    assert!(matches!(
+    std::assert_matches!(
         first_error(&NODES[..NODES.find("6380@").unwrap()]),
         (ListingErrorKind::Truncated(_), _)
-    ));
+    );
     let without_first: String = NODES.lines().skip(1).map(|line| format!("{line}\n")).collect();
     let (problem, place) = first_error(&without_first);
     assert_eq!(problem, ListingErrorKind::NoMaster);
@@ -247,7 +247,7 @@ fn other_input_is_identified_in_the_error() {
     let remark = cluster(&amid("the next one is new"));
     assert_eq!(remark.notes, ["ignored line 2 as a comment: the next one is new"]);
     let short = NODES.replacen("b6635ace8b", "", 1);
-    assert!(matches!(first_error(&short), (ListingErrorKind::NoId, place) if place.len() == 30));
+    std::assert_matches!(first_error(&short), (ListingErrorKind::NoId, place) if place.len() == 30);
 }
 
 #[test]

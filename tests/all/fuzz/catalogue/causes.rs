@@ -46,15 +46,15 @@ fn extended(finding: &CatalogueFinding) -> ScenarioFile {
 /// Returns the IDs of the causes that the fuzzer gives for the violations in a scenario.
 fn named_causes(finding: &CatalogueFinding) -> BTreeSet<&'static str> {
     // A scenario in `found` checks one invariant. Those in `later` check none, and may violate several.
-    let file;
-    let violations: BTreeSet<_>;
-    if finding.scenario().name().starts_with("found/") {
-        file = sim_scenario::parse(&finding.name, finding.scenario().text(), &[]).unwrap();
-        violations = trial::first_failure(&trial::load(&file).unwrap()).into_iter().collect();
+    let (file, violations) = if finding.scenario().name().starts_with("found/") {
+        let file = sim_scenario::parse(&finding.name, finding.scenario().text(), &[]).unwrap();
+        let violations = BTreeSet::from_iter(trial::first_failure(&trial::load(&file).unwrap()));
+        (file, violations)
     } else {
-        file = extended(finding);
-        violations = trial::run_case_to_end(&trial::load(&file).unwrap()).violations;
-    }
+        let file = extended(finding);
+        let violations = trial::run_case_to_end(&trial::load(&file).unwrap()).violations;
+        (file, violations)
+    };
 
     let mut causes = BTreeSet::new();
     for violation in &violations {

@@ -23,7 +23,7 @@ fn version_of(servers: &Servers) -> String {
 
 fn wait_until(served: &mut Served, until: &str) {
     let reply = served.sim(&format!("wait until {until} within 30s"));
-    assert!(matches!(&reply, Reply::Status(text) if text.starts_with("OK")), "{until}: {reply:?}");
+    std::assert_matches!(&reply, Reply::Status(text) if text.starts_with("OK"), "{until}: {reply:?}");
 }
 
 /// Returns the ID, address, flags, master and slots of each node in a listing, sorted.

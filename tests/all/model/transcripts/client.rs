@@ -190,7 +190,7 @@ fn replay_with_kill(name: &str, restarts: bool) {
     let tool = cluster.stage.cli.start(&mut cluster.stage.world, invocation);
     for line in ["ping", "get k2", "quit"] {
         cluster.run(Span::secs(1));
-        assert!(matches!(cluster.stage.cli.status(tool), CliStatus::WaitingForInput { .. }));
+        std::assert_matches!(cluster.stage.cli.status(tool), CliStatus::WaitingForInput { .. });
         cluster.stage.cli.type_line(&mut cluster.stage.world, tool, line);
         cluster.run(Span::secs(1));
         if line == "ping" {

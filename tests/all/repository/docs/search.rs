@@ -35,7 +35,7 @@ fn a_question_gets_its_passage_first() {
         ("does WAIT prevent lost writes", "Only if a replica"),
         ("pause a node", "SIGSTOP"),
         ("change the seed", "--seed 2"),
-        ("which Rust version do I need", "1.89"),
+        ("which Rust version do I need", "1.100"),
         ("fail?", "has not replied within the node timeout"),
     ];
     for (question, answer) in sample(2, cases) {

@@ -33,6 +33,10 @@ fn last_step_passes(plan: &Plan, summary: &Summary) -> bool {
     let Some(failure) = &summary.failure else { return true };
     let last_step = plan.steps.last().unwrap();
     assert_eq!(failure.span, last_step.span, "{failure} before `{}`", last_step.text);
-    assert!(matches!(summary.ending, Ending::EXPECTATION_FAILED | Ending::TIMED_OUT), "{failure}");
+    std::assert_matches!(
+        summary.ending,
+        Ending::EXPECTATION_FAILED | Ending::TIMED_OUT,
+        "{failure}"
+    );
     false
 }

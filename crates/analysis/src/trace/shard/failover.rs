@@ -286,7 +286,7 @@ impl TraceCursor<'_> {
         let view = self.view.node(observer);
         let mut voters = view.voters().into_iter().filter_map(|voter| self.responsive_node(voter));
         let is_pending = voters.any(|voter| self.fault_between(voter, id).is_some());
-        let timeout = Some(view.node_timeout().span()).filter(|_| is_pending);
+        let timeout = is_pending.then_some(view.node_timeout().span());
         let undetected = PhaseKind::Undetected {
             master: node,
             flags: self.count_pfail_flags(id, observer),

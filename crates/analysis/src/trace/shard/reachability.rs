@@ -21,7 +21,7 @@ impl TraceCursor<'_> {
         // A flag from the time when the peer was down is no evidence of a lossy link.
         let is_decisive =
             matches!(impairment, NoReplyCause::HighLatency(_) | NoReplyCause::StaleAddress);
-        Some(impairment).filter(|_| timeout.was_reachable || is_decisive)
+        (timeout.was_reachable || is_decisive).then_some(impairment)
     }
 
     pub(super) fn reaches(&self, node: NodeNo, peer: NodeIx) -> bool {
@@ -43,7 +43,7 @@ impl TraceCursor<'_> {
             return Some(cause);
         }
         let peer = self.view.named(id)?;
-        Some(NoReplyCause::CutOff).filter(|_| !self.is_connected(node.into(), peer.into()))
+        (!self.is_connected(node.into(), peer.into())).then_some(NoReplyCause::CutOff)
     }
 
     /// Returns the reason why the node with this ID replies to nobody, if there is one.
@@ -56,7 +56,7 @@ impl TraceCursor<'_> {
             return match self.trace.tasks.silencing(node, self.position()) {
                 Some(period) if period.task == DataTask::StartupLoad => Some(NoReplyCause::Loading),
                 Some(_) => Some(NoReplyCause::Saving),
-                None => Some(NoReplyCause::Paused).filter(|_| self.is_asleep(node)),
+                None => self.is_asleep(node).then_some(NoReplyCause::Paused),
             };
         }
         match self.last(SeriesKey::Signals(node)).map(|event| &event.kind) {

@@ -14,17 +14,17 @@ pub(super) fn merge(faults: Vec<TimedFact<'static>>) -> Vec<TimedFact<'static>> 
 
     let mut rest = &network[..];
     while let Some(first) = rest.first() {
-        let is_cycle = |pair: &&[TimedFact<'_>]| {
-            is_same_cut(&first.fact, &pair[0].fact) && repairs_cut(&pair[0].fact, &pair[1].fact)
+        let is_cycle = |[cut, repair]: &&[TimedFact<'_>; 2]| {
+            is_same_cut(&first.fact, &cut.fact) && repairs_cut(&cut.fact, &repair.fact)
         };
-        let cycles = Vec::from_iter(rest.chunks_exact(2).take_while(is_cycle));
+        let cycles = Vec::from_iter(rest.as_chunks().0.iter().take_while(is_cycle));
         if cycles.len() < CUTS_MIN {
             merged.push(first.clone());
             rest = &rest[1..];
             continue;
         }
 
-        let lengths = cycles.iter().map(|pair| pair[1].at.since(pair[0].at));
+        let lengths = cycles.iter().map(|[cut, repair]| repair.at.since(cut.at));
         let cut = FlappingCut {
             cut: first.fact.clone(),
             count: cycles.len(),

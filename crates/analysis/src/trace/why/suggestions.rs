@@ -68,8 +68,8 @@ impl Explainer<'_> {
         ask: impl Fn(usize, &EventKind) -> Option<(String, String)>,
     ) -> Vec<SuggestedQuestion> {
         let mut found: Vec<SuggestedQuestion> = Vec::new();
-        for at in self.annotations.first_action..self.trace.events.len() {
-            let event = &self.trace.events[at];
+        for (at, event) in self.trace.events.iter().enumerate().skip(self.annotations.first_action)
+        {
             if let Some((description, question)) = ask(at, &event.kind)
                 && !event.is_loaded_state
                 && found.iter().all(|other| other.question != question)

@@ -447,10 +447,10 @@ mod tests {
         let sibling = update(&mut tree, NodeNo(2), DatasetState { replid2, ..serving(3) });
         let other_shard = update(&mut tree, NodeNo(3), serving(4));
 
-        assert!(matches!(tree.status_in_history(write(root, 100), head), WriteStatus::Kept));
+        std::assert_matches!(tree.status_in_history(write(root, 100), head), WriteStatus::Kept);
         for written in [root, sibling] {
             let status = tree.status_in_history(write(written, 101), head);
-            assert!(matches!(status, WriteStatus::Lost(Some(fork)) if fork.node == NodeNo(1)));
+            std::assert_matches!(status, WriteStatus::Lost(Some(fork)) if fork.node == NodeNo(1));
         }
         assert!(tree.are_related(head, sibling));
         assert!(!tree.are_related(head, other_shard));
@@ -471,8 +471,8 @@ mod tests {
         };
 
         let aof = Some((Some(id(1)), None));
-        assert!(matches!(fate_after_restart(None, false), WriteStatus::Lost(Some(_))));
-        assert!(matches!(fate_after_restart(aof, false), WriteStatus::Kept));
-        assert!(matches!(fate_after_restart(aof, true), WriteStatus::Unknown));
+        std::assert_matches!(fate_after_restart(None, false), WriteStatus::Lost(Some(_)));
+        std::assert_matches!(fate_after_restart(aof, false), WriteStatus::Kept);
+        std::assert_matches!(fate_after_restart(aof, true), WriteStatus::Unknown);
     }
 }

@@ -135,6 +135,6 @@ impl<H: Host> ClusterManager<'_, H> {
 /// Looks up a field in a flat array of names and values. Returns an empty string if it is missing.
 fn field<'r>(fields: &'r Reply, name: &str) -> &'r str {
     let Reply::Array(fields) = fields else { return "" };
-    let mut pairs = fields.chunks_exact(2);
-    pairs.find(|pair| text_of(&pair[0]) == name).map_or("", |pair| text_of(&pair[1]))
+    let (pairs, _) = fields.as_chunks();
+    pairs.iter().find(|[key, _]| text_of(key) == name).map_or("", |[_, value]| text_of(value))
 }

@@ -327,8 +327,8 @@ fn ticks_every_100_ms_plus_jitter() {
         3_000,
         "the first tick should be 1 ms after listening"
     );
-    for pair in program.ticks.windows(2) {
-        assert!((100_300..=100_800).contains(&(pair[1].0 - pair[0].0)));
+    for [tick, next] in program.ticks.array_windows() {
+        assert!((100_300..=100_800).contains(&(next.0 - tick.0)));
     }
 }
 

@@ -307,9 +307,9 @@ fn election_retries_every_4_timeouts_8_2() {
         .map(|line| line.at)
         .collect();
     assert!(times.len() >= 4, "{times:?}");
-    for pair in times.windows(2) {
+    for &[earlier, later] in times.array_windows() {
         // The election is scheduled up to 1 s after the log line, and is retried 4 s after that.
-        assert!((4_500..=5_100).contains(&(pair[1] - pair[0]).0), "{times:?}");
+        assert!((4_500..=5_100).contains(&(later - earlier).0), "{times:?}");
     }
     let lines = log_since(&lab, 3, from);
     let text = "Currently unable to failover: Waiting for votes, but majority still not reached.";

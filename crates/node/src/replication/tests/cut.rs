@@ -112,7 +112,7 @@ fn close_during_psync_reconnects_immediately_a10() {
             "S MASTER <-> REPLICA sync started".to_owned(),
         ]
     );
-    assert!(matches!(upstream, MasterLinkState::Connecting { .. }));
+    std::assert_matches!(upstream, MasterLinkState::Connecting { .. });
     let (lines, upstream) = cut(HandshakeStep::Psync, LinkLoss::Reset);
     assert_eq!(lines.last().unwrap(), "S I/O error writing to MASTER: Broken pipe");
     assert_eq!(upstream, MasterLinkState::Waiting);

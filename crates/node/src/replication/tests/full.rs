@@ -123,7 +123,7 @@ fn saving() -> Lab {
     lab.run(3_000);
     lab.ask(0, "DEBUG POPULATE 100 {b} 3000");
     lab.act(1, |node, ctx| node.set_master(ctx, endpoint(0)));
-    assert!(matches!(lab.node(0).replication.replicas[0].stage, ReplicaStage::Saving(_)));
+    std::assert_matches!(lab.node(0).replication.replicas[0].stage, ReplicaStage::Saving(_));
     lab
 }
 

@@ -113,7 +113,7 @@ fn writes_during_an_import_are_not_lost() {
     assert_eq!(lab.ask(1, "GET {b}1"), Reply::bulk("new"));
     assert_eq!(lab.ask(1, "GET {b}2"), Reply::Nil);
     assert_eq!(lab.ask(1, "LLEN {b}list"), Reply::Int(2));
-    assert!(matches!(lab.ask(1, "PTTL {b}3"), Reply::Int(50_000..60_000)));
+    std::assert_matches!(lab.ask(1, "PTTL {b}3"), Reply::Int(50_000..60_000));
 }
 
 #[test]

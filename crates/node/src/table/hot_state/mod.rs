@@ -353,7 +353,8 @@ impl HotState {
         // Compare a group of offsets at a time. The mask has one bit for each peer that is due.
         let (groups, _) = self.pong_offsets.as_chunks::<LANES>();
         for (group, &offsets) in groups.iter().enumerate() {
-            let mut due_mask = u8x16::new(offsets).simd_le(u8x16::splat(max_offset)).to_bitmask();
+            let mut due_mask =
+                u8x16::from_array(offsets).simd_le(u8x16::splat(max_offset)).to_bitmask();
             while due_mask != 0 {
                 let index = group * LANES + due_mask.trailing_zeros() as usize;
                 if self.peer_bits[index].is_fast_path() {

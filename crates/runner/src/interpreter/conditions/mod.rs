@@ -378,7 +378,7 @@ fn epochs_differ<V: ClusterView + ?Sized>(view: &V, node: NodeNo) -> bool {
     let masters = peers(view, node).filter(|peer| peer.flags.is_master());
     let mut epochs: Vec<u64> = masters.map(|peer| peer.config_epoch).collect();
     epochs.sort_unstable();
-    epochs.windows(2).all(|pair| pair[0] != pair[1])
+    epochs.array_windows().all(|[one, next]| one != next)
 }
 
 /// Returns a numeric CLUSTER INFO field. Redis omits message counters that are zero, so a missing

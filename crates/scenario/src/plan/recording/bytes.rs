@@ -44,9 +44,9 @@ pub(super) fn read(text: &str) -> Option<Vec<u8>> {
             return None;
         }
 
-        for pair in digits.as_bytes().chunks_exact(2) {
-            let high = char::from(pair[0]).to_digit(16)?;
-            let low = char::from(pair[1]).to_digit(16)?;
+        for &[high, low] in digits.as_bytes().as_chunks().0 {
+            let high = char::from(high).to_digit(16)?;
+            let low = char::from(low).to_digit(16)?;
             let byte = (high << 4 | low) as u8;
             bytes.resize(bytes.len() + times, byte);
         }

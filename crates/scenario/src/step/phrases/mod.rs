@@ -252,10 +252,11 @@ fn find_ambiguity_error(
 /// Returns the word indices at which a phrase can start: the first word, and the words after
 /// `at TIME` and `after DURATION`.
 fn phrase_starts(words: &[Word]) -> impl Iterator<Item = usize> {
-    let prefixes = words
-        .chunks_exact(2)
+    let (pairs, _) = words.as_chunks();
+    let prefixes = pairs
+        .iter()
         .take(2)
-        .take_while(|pair| matches!(pair[0].text.as_str(), "at" | "after"))
+        .take_while(|[keyword, _]| matches!(keyword.text.as_str(), "at" | "after"))
         .count();
     (0..=prefixes).map(|skipped| 2 * skipped)
 }

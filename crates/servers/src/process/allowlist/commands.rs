@@ -117,10 +117,8 @@ impl Allowlist {
                 }
             }
             "failover" => {
-                for option in arguments.windows(3) {
-                    if let [keyword, host, port] = option
-                        && keyword.eq_ignore_ascii_case("to")
-                    {
+                for [keyword, host, port] in arguments.array_windows() {
+                    if keyword.eq_ignore_ascii_case("to") {
                         self.check_host_and_port(host, port)?;
                     }
                 }

@@ -99,9 +99,9 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first_score: usize) -> CommandResu
     // Parse every score first, so that an invalid one leaves the set unchanged.
     let syntax = FloatSyntax::number(release);
     let mut pairs = Vec::new();
-    for pair in db.args[first_score..].chunks_exact(2) {
-        let score = syntax.parse(&pair[0]).ok_or(CommandError::NOT_A_FLOAT)?;
-        pairs.push((score, &pair[1]));
+    for [score, member] in db.args[first_score..].as_chunks().0 {
+        let score = syntax.parse(score).ok_or(CommandError::NOT_A_FLOAT)?;
+        pairs.push((score, member));
     }
 
     // XX never creates the key.

@@ -199,15 +199,15 @@ fn pairs<'a>(db: &Db<'a>) -> Result<&'a [Vec<u8>], CommandError> {
 
 /// Implements `MSET key value [key value …]`.
 pub fn mset(db: &mut Db<'_>) -> CommandResult {
-    for pair in pairs(db)?.chunks_exact(2) {
-        db.put_string(&pair[0], &pair[1]);
+    for [key, value] in pairs(db)?.as_chunks().0 {
+        db.put_string(key, value);
     }
     Ok(Reply::ok())
 }
 
 /// Implements `MSETNX key value [key value …]`.
 pub fn msetnx(db: &mut Db<'_>) -> CommandResult {
-    if pairs(db)?.chunks_exact(2).any(|pair| db.exists(&pair[0])) {
+    if pairs(db)?.as_chunks().0.iter().any(|[key, _]| db.exists(key)) {
         return Ok(Reply::Int(0));
     }
     mset(db)?;

@@ -51,7 +51,7 @@ fn parse_ranges(words: &[Vec<u8>]) -> Result<SlotSet, CommandError> {
         return Err(ARITY_ERROR);
     }
     let mut all = SlotSet::default();
-    for pair in words.chunks_exact(2) {
+    for pair in words.as_chunks::<2>().0 {
         let (first, last) = slots::parse_range(pair)?;
         if let Some(slot) = first.up_to(last).find(|slot| all.contains(*slot)) {
             let text = format_args!("Slot {slot} specified multiple times");

@@ -12,7 +12,7 @@ fn field_expiry_is_replicated_and_deletes_empty_hash() {
     lab.ask(0, "HPEXPIRE {b} 500 FIELDS 1 a");
     lab.ask(3, "READONLY");
     let ttl = lab.ask(3, "HPTTL {b} FIELDS 1 a");
-    assert!(matches!(&ttl, Reply::Array(it) if matches!(it[0], Reply::Int(1..=500))), "{ttl:?}");
+    std::assert_matches!(&ttl, Reply::Array(it) if matches!(it[0], Reply::Int(1..=500)));
     lab.run(1_000);
     assert_eq!(lab.ask(3, "HGETALL {b}"), Reply::Array(vec![Reply::bulk("c"), Reply::bulk("2")]));
     lab.ask(0, "HPEXPIRE {b} 500 FIELDS 1 c");

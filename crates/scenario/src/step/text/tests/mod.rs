@@ -290,6 +290,6 @@ fn unwritable_steps_are_errors() {
     ];
     for step in misread {
         let lines = step.lines(&roster());
-        assert!(matches!(lines, Err(UnwritableStep::DoesNotRoundTrip { .. })), "{lines:?}");
+        std::assert_matches!(lines, Err(UnwritableStep::DoesNotRoundTrip { .. }));
     }
 }

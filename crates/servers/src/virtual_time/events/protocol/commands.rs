@@ -71,8 +71,8 @@ fn invariants_affected_by(args: &Args) -> Vec<Invariant> {
     }
 
     let mut rules = Vec::new();
-    for pair in operands.chunks_exact(2) {
-        match (&pair[0].to_ascii_lowercase()[..], &pair[1].to_ascii_lowercase()[..]) {
+    for [name, value] in operands.as_chunks().0 {
+        match (&name.to_ascii_lowercase()[..], &value.to_ascii_lowercase()[..]) {
             (b"loglevel", b"warning" | b"nothing") | (b"cluster-node-timeout", _) => {
                 rules.extend(LOGGED_RULES);
             }
