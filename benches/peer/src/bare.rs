@@ -75,7 +75,8 @@ pub fn ring(nodes: usize, packets: f64) -> Simulation {
     for (place, mailbox) in mailboxes.into_iter().enumerate() {
         let neighbour = |number: usize| {
             let distance = number / 2 + 1;
-            let to = if number % 2 == 0 { place + distance } else { place + nodes - distance };
+            let to =
+                if number.is_multiple_of(2) { place + distance } else { place + nodes - distance };
             let mut output = Output::default();
             output.connect(Node::sent, &addresses[to % nodes]);
             output

@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use nexosim::simulation::Simulation;
 use rustix::time::{ClockId, clock_gettime};
+use sim_core::{Seed, Span};
 use sim_engine::{InitialTopology, Setup, World};
 use sim_node::config::Config;
-use sim_core::{Seed, Span};
 
 /// The allocator of the `sim` executable. Both simulators use it.
 #[global_allocator]
@@ -58,8 +58,9 @@ fn run_ring(ring: &mut Simulation, seconds: u64) {
 /// Returns an idle cluster, and its messages per virtual second in the second half of the warm-up.
 fn idle_cluster(nodes: u16) -> (World, f64) {
     let config = Config { port: 7000, ..Config::default() };
-    let formed = Some(InitialTopology::evenly_split(nodes.into(), 0).converged());
-    let mut world = World::new(Setup { formed, ..Setup::cluster(Seed(1), nodes, 0, &config) });
+    let initial_topology = Some(InitialTopology::evenly_split(nodes.into(), 0).converged());
+    let mut world =
+        World::new(Setup { initial_topology, ..Setup::cluster(Seed(1), nodes, 0, &config) });
 
     let half = WARM_UP_SECONDS / 2;
     run_cluster(&mut world, half);
