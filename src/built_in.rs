@@ -121,9 +121,6 @@ mod tests {
         let mut count = 0;
         for shipped in BuiltIn::all() {
             let name = shipped.name();
-            if name.starts_with("found/") || name.starts_with("lessons/") {
-                continue;
-            }
             let written = parse(&name, shipped.text(), &[]).unwrap().to_toml().unwrap();
             let [before, after] =
                 [shipped.text(), written.as_bytes()].map(|text| fingerprint(&name, text));

@@ -169,7 +169,7 @@ pub mod internal {
         AttemptResult, Challenge, ChallengeError, ChallengeLink, ChallengeSolution, ParseLinkError,
     };
     #[cfg(feature = "terminal")]
-    pub use crate::cli::main;
+    pub use crate::cli::{main, report_panicked_case};
     #[cfg(all(feature = "terminal", unix))]
     pub use crate::live::free_port;
     #[cfg(feature = "pages")]

@@ -15,6 +15,7 @@ fn main() -> ExitCode {
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |bug| {
         report(bug);
+        redis_cluster_sim::internal::report_panicked_case();
         process::exit(PANIC_EXIT_CODE);
     }));
     redis_cluster_sim::internal::main()

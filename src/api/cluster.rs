@@ -331,8 +331,9 @@ impl Cluster {
         self.request(port, RedirectPolicy::Return, args(arguments))
     }
 
-    fn request(&mut self, port: u16, policy: RedirectPolicy, command: Args) -> Result<Reply> {
+    fn request(&mut self, port: u16, policy: RedirectPolicy, mut command: Args) -> Result<Reply> {
         let node = self.at(port)?;
+        self.run.plan().stand_ins.put_in_command(&mut command);
         let Some(name) = command.first().map(|name| name.escape_ascii().to_string()) else {
             return Err(Error::new(ErrorKind::InvalidInput, "the command is empty"));
         };
@@ -355,9 +356,10 @@ impl Cluster {
     /// Returns an error if `redis-cli` times out, prompts for input or needs a feature that is not
     /// simulated. Use [`steps`](Cluster::steps) to answer prompts.
     pub fn redis_cli(&mut self, arguments: &str) -> Result<String, ClusterError> {
-        let Some(words) = split_args(arguments.as_bytes()) else {
+        let Some(mut words) = split_args(arguments.as_bytes()) else {
             return Err(ClusterError::Tool("unbalanced quotes in its arguments".to_owned()));
         };
+        self.run.plan().stand_ins.put_in_cli_arguments(&mut words);
         let args = words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
 
         let Simulation { world, cli, .. } = self.stage();

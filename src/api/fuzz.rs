@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use crate::api::error::{Error, ErrorKind, Result};
 use sim_core::{Defect, Seed};
-use sim_fuzz::driver::directory::CampaignDir;
+use sim_fuzz::driver::directory::{CampaignDir, ReleasedDir};
 use sim_fuzz::driver::{
     CampaignError, CampaignRun, CampaignState, Limits, NullObserver, SeedShard,
 };
 use sim_fuzz::{
     BaseScenario, Campaign, Finding, InvalidBaseScenario, KnownIssue, Profile, first_finding,
 };
-use sim_scenario::Located;
+use sim_scenario::{Located, without_passwords};
 
 /// A fuzz campaign, like `sim fuzz`: it generates fault schedules, checks the invariants and shrinks
 /// the failures. It uses all cores, but its results depend only on its settings and seeds.
@@ -35,6 +35,9 @@ use sim_scenario::Located;
 #[derive(Debug)]
 pub struct Fuzzer {
     run: CampaignRun,
+    /// The directory is only locked while it is written, so that a program need not drop its fuzzer
+    /// before another one resumes the campaign.
+    directory: Option<ReleasedDir>,
 }
 
 // These auto traits are part of the documented API, but the thread pool lacks them.
@@ -75,7 +78,7 @@ impl Fuzzer {
             let message = "the seeds overflow: start with a lower seed, or run fewer test cases";
             return Err(Error::new(ErrorKind::InvalidInput, message));
         };
-        self.run.extend_to(end - 1, &mut NullObserver).map_err(campaign_error)
+        while_locked(self.directory.as_ref(), || self.run.extend_to(end - 1, &mut NullObserver))
     }
 
     /// Runs more test cases and shrinks the failures for about `limit` of wall-clock time, like
@@ -88,7 +91,8 @@ impl Fuzzer {
     pub fn run_for(&mut self, limit: Duration) -> Result<Vec<FuzzFinding>> {
         self.run.state.set_last_seed(None);
         let limits = Limits { time: Some(limit), last_seed: u64::MAX };
-        let (outcome, _) = self.run.search(&limits, &mut NullObserver).map_err(campaign_error)?;
+        let (outcome, _) =
+            while_locked(self.directory.as_ref(), || self.run.search(&limits, &mut NullObserver))?;
         Ok(outcome.findings.into_iter().map(FuzzFinding).collect())
     }
 
@@ -99,7 +103,7 @@ impl Fuzzer {
     /// # Errors
     /// Returns an error if the directory cannot be written.
     pub fn save(&self) -> Result {
-        self.run.save().map_err(campaign_error)
+        while_locked(self.directory.as_ref(), || self.run.save())
     }
 
     /// Returns the number of test cases that have run.
@@ -175,7 +179,8 @@ impl FuzzerBuilder {
     /// Stores the campaign in this directory, like `sim fuzz --out`. If the directory already holds
     /// a campaign with the same settings and first seed, that campaign is resumed. Results of an
     /// earlier version of the simulator are moved to a subdirectory instead. Files that you add or
-    /// edit are kept, as `sim man fuzzing` describes.
+    /// edit are kept, as `sim man fuzzing` describes. Once another search has used the directory,
+    /// this fuzzer can no longer write to it.
     pub fn directory(self, path: impl Into<PathBuf>) -> FuzzerBuilder {
         FuzzerBuilder { directory: Some(path.into()), ..self }
     }
@@ -196,7 +201,8 @@ impl FuzzerBuilder {
         }
         profile.defects.extend(profile_with("defects", self.defects.into())?.defects);
 
-        let base = self.scenario.as_ref().map(|text| base_scenario(text, &profile)).transpose()?;
+        let scenario = self.scenario.as_deref().map(without_passwords).transpose()?;
+        let base = scenario.as_ref().map(|text| base_scenario(text, &profile)).transpose()?;
         let campaign = Campaign { profile, base };
         let state = CampaignState::new(&campaign, SeedShard::UNSHARDED, self.first_seed.0, None);
 
@@ -209,17 +215,31 @@ impl FuzzerBuilder {
         run.reports_promises = false;
         run.is_detailed = self.directory.is_some();
 
+        let mut directory = None;
         if let Some(path) = &self.directory {
-            let opened =
+            let mut opened =
                 CampaignDir::open(path, &run.campaign, run.state).map_err(campaign_error)?;
-            if let Some(text) = &self.scenario {
+            if let Some(text) = &scenario {
                 opened.dir.write_input(text).map_err(campaign_error)?;
             }
+            directory = Some(opened.dir.release());
             run.dir = Some(opened.dir);
             run.state = opened.state;
         }
-        Ok(Fuzzer { run })
+        Ok(Fuzzer { run, directory })
     }
+}
+
+/// Does work that writes to the campaign's directory, if it has one.
+fn while_locked<T>(
+    directory: Option<&ReleasedDir>,
+    work: impl FnOnce() -> std::result::Result<T, CampaignError>,
+) -> Result<T> {
+    let result = match directory {
+        Some(directory) => directory.while_locked(work),
+        None => work(),
+    };
+    result.map_err(campaign_error)
 }
 
 fn campaign_error(error: CampaignError) -> Error {

@@ -13,21 +13,50 @@ use sim_analysis::sweep::Seeds;
 use sim_runner::report::shell;
 use sim_runner::warnings::ScenarioWarnings;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::draft;
 use sim_scenario::listing::{self, ListingErrorKind};
 use sim_scenario::plan::recording::revision_note;
 use sim_scenario::plan::{Plan, ServerChoice};
 use sim_scenario::step_lines::STEP_BYTES_MAX;
 use sim_scenario::steps_only::{self, KEEP_COMMANDS_HINT};
+use sim_scenario::{ReplacedScenario, draft};
 
-/// Loads a scenario with the overrides given on the command line.
+/// Loads a scenario with the overrides given on the command line, and without its passwords.
 pub(super) fn load_to_run(args: &ScenarioArgs) -> CliResult<Plan> {
-    load(&args.file, &args.overrides())
+    Ok(load_with_hidden_args(args)?.0)
 }
 
-/// Reads a scenario from a file, or from standard input.
+/// Like [`load_to_run`]. Also returns the arguments with their stand-ins, for use in other commands.
+pub(super) fn load_with_hidden_args(args: &ScenarioArgs) -> CliResult<(Plan, ScenarioArgs)> {
+    let hidden = read_hidden(&args.file, &args.set)?;
+    let args = ScenarioArgs { set: hidden.overrides, ..args.clone() };
+    Ok((load_text(&args.file, &hidden.text, &args.overrides())?, args))
+}
+
+/// Reads a scenario from a file, or from standard input. It keeps the passwords that it spells out,
+/// so the run may only be shown as a transcript.
 pub(super) fn load(path: &Path, overrides: &[String]) -> CliResult<Plan> {
     load_text(path, &text(path)?, overrides)
+}
+
+/// Reads the text of a scenario, and replaces its passwords.
+pub(super) fn read_hidden(path: &Path, overrides: &[String]) -> CliResult<ReplacedScenario> {
+    hide_passwords(path, &text(path)?, overrides)
+}
+
+/// Replaces the passwords in the text of the scenario at `path`, and in its overrides.
+pub(super) fn hide_passwords(
+    path: &Path,
+    text: &[u8],
+    overrides: &[String],
+) -> CliResult<ReplacedScenario> {
+    let hidden =
+        sim_scenario::hide_passwords(&name(path), text, overrides, &ScenarioFiles::of(path));
+    hidden.map_err(CliError::InvalidScenario)
+}
+
+/// Replaces the passwords in overrides that belong to no scenario file.
+pub(super) fn hide_in_overrides(overrides: &[String]) -> CliResult<Vec<String>> {
+    Ok(hide_passwords(Path::new(""), b"", overrides)?.overrides)
 }
 
 /// Loads the text of the scenario at `path`, and prints its notes and warnings.
@@ -167,21 +196,6 @@ pub(super) fn print_notes(notes: &[String]) {
 /// Returns the name of a file for use in messages.
 pub(super) fn name(path: &Path) -> String {
     if is_stdin(path) { "<stdin>".to_owned() } else { path.display().to_string() }
-}
-
-/// Loads a scenario twice: unchanged, and with one extra override.
-pub(super) fn load_with_and_without(
-    args: &ScenarioArgs,
-    change: &str,
-    load_text: impl Fn(&Path, &[u8], &[String]) -> CliResult<Plan>,
-) -> CliResult<[Plan; 2]> {
-    let text = text(&args.file)?;
-    let mut overrides = args.overrides();
-    let unchanged = load_text(&args.file, &text, &overrides)?;
-
-    overrides.push(change.to_owned());
-    let changed = load_text(&args.file, &text, &overrides)?;
-    Ok([unchanged, changed])
 }
 
 /// Rejects an override of the seed or the version that `--seeds` or `--server` would replace.

@@ -19,7 +19,6 @@ mod lesson;
 mod load;
 mod manual;
 mod markdown;
-mod masked_scenario;
 mod new;
 mod nodes;
 mod output;
@@ -58,6 +57,8 @@ use std::process::ExitCode;
 use anstream::AutoStream;
 use clap::FromArgMatches as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+pub use crate::cli::fuzz::panics::report_panicked_case;
 
 use crate::cli::args::{CliArgs, CliCommand};
 use crate::cli::error::{CliError, CliResult, ExitStatus};

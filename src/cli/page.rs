@@ -5,8 +5,7 @@ use std::path::Path;
 
 use crate::cli::args::PageArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure};
-use crate::cli::load::{load_text, load_with_and_without, name, text};
-use crate::cli::masked_scenario::MaskedScenario;
+use crate::cli::load::{hide_passwords, load_text, name, read_hidden, text};
 use crate::cli::nodes::named;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::Progress;
@@ -15,6 +14,7 @@ use crate::cli::timeline::record_real;
 use crate::page::{NODES_MAX, PageData, RecordedRun, write_page};
 use sim_engine::NodeNo;
 use sim_runner::Sink;
+use sim_scenario::ReplacedScenario;
 use sim_scenario::plan::Plan;
 
 /// Pages are recognised by their title.
@@ -76,31 +76,32 @@ fn load_runs(args: &PageArgs, real: Option<&RealServers>) -> CliResult<Vec<Loade
 
 /// Returns the name and plan of each run on the page.
 fn load_plans(args: &PageArgs, real: Option<&RealServers>) -> CliResult<Vec<(String, Plan)>> {
-    let load = |path: &Path, text: &[u8], overrides: &[String]| {
-        let MaskedScenario { text, overrides } = MaskedScenario::of(path, text, overrides)?;
-        match real {
-            Some(real) => real.load_text(path, &text, &overrides),
-            None => load_text(path, &text, &overrides),
-        }
+    let load = |path: &Path, hidden: &ReplacedScenario| match real {
+        Some(real) => real.load_text(path, &hidden.text, &hidden.overrides),
+        None => load_text(path, &hidden.text, &hidden.overrides),
     };
     let path = &args.scenario.file;
-    let overrides = args.scenario.overrides();
+    let mut overrides = args.scenario.overrides();
 
     let Some(beside) = args.beside.as_deref() else {
-        let plan = load(path, &text(path)?, &overrides)?;
-        return Ok(vec![(file_name(path), plan)]);
+        return Ok(vec![(file_name(path), load(path, &read_hidden(path, &overrides)?)?)]);
     };
 
     // `--beside` is either an override or the path of another scenario.
     let other_path = Path::new(beside);
     if beside.contains('=') && !other_path.exists() {
-        let [plan, changed_plan] = load_with_and_without(&args.scenario, beside, load)?;
-        let changed_name = format!("{} with {beside}", file_name(path));
-        return Ok(vec![(file_name(path), plan), (changed_name, changed_plan)]);
+        let text = text(path)?;
+        let plan = load(path, &hide_passwords(path, &text, &overrides)?)?;
+
+        overrides.push(beside.to_owned());
+        let changed = hide_passwords(path, &text, &overrides)?;
+        let change = &changed.overrides[overrides.len() - 1];
+        let changed_name = format!("{} with {change}", file_name(path));
+        return Ok(vec![(file_name(path), plan), (changed_name, load(path, &changed)?)]);
     }
 
-    let other_plan = load(other_path, &text(other_path)?, &overrides)?;
-    let plan = load(path, &text(path)?, &overrides)?;
+    let other_plan = load(other_path, &read_hidden(other_path, &overrides)?)?;
+    let plan = load(path, &read_hidden(path, &overrides)?)?;
     Ok(vec![(file_name(path), plan), (file_name(other_path), other_plan)])
 }
 

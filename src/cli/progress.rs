@@ -365,6 +365,10 @@ impl<S: Sink> Sink for ProgressSink<'_, S> {
 }
 
 impl<S: Sink> SinkHooks for ProgressSink<'_, S> {
+    fn lists_cluster(&mut self) -> bool {
+        self.sink.hooks().lists_cluster()
+    }
+
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
         self.sink.hooks().step_progress(at, step, progress);
     }

@@ -5,10 +5,10 @@ use std::io::{self, Write as _};
 use crate::cli::args::{RunArgs, RunFormat};
 use crate::cli::error::{CliError, CliResult, ExitStatus, parse_time, print_failure};
 use crate::cli::input::note;
-use crate::cli::load::load_to_run;
+use crate::cli::load::{load, text};
 use crate::cli::nodes::named;
 use crate::cli::progress::{Progress, ProgressSink};
-use crate::cli::servers::{RealServers, run_error};
+use crate::cli::servers::{RealServers, reject_as_option, run_error};
 use crate::cli::terminal::width;
 use crate::cli::warnings::print_run_notes;
 use sim_analysis::report::{ReportedLosses, ViolationReport, cause};
@@ -30,7 +30,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     if let Some(real) = args.servers.probe()? {
         return run_real(args, &real, out, err);
     }
-    let plan = load_to_run(&args.scenario)?;
+    let plan = load(&args.scenario.file, &args.scenario.overrides())?;
     let options = options(args, &plan)?;
 
     let stopwatch = Stopwatch::start();
@@ -110,7 +110,9 @@ fn run_real(
     out: &mut dyn io::Write,
     err: &mut dyn io::Write,
 ) -> CliResult {
-    let plan = real.load(&args.scenario)?;
+    let scenario = &args.scenario;
+    reject_as_option(scenario)?;
+    let plan = real.load_text(&scenario.file, &text(&scenario.file)?, &scenario.overrides())?;
     let options = options(args, &plan)?;
     let breakpoint = args.gdb.as_ref().map(|value| debugger_stop(value, &plan)).transpose()?;
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::cli::args::{ScenarioArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input::note;
-use crate::cli::load::{load_quietly, name, print_notes, text};
+use crate::cli::load::{load_quietly, name, print_notes, read_hidden};
 use crate::cli::warnings::print_warnings;
 use sim_core::{Seed, Version};
 use sim_runner::report::shell;
@@ -95,10 +95,11 @@ impl RealServers {
         &self.servers
     }
 
-    /// Loads a scenario with the overrides given on the command line.
+    /// Loads a scenario with the overrides given on the command line, and without its passwords.
     pub(super) fn load(&self, args: &ScenarioArgs) -> CliResult<Plan> {
         reject_as_option(args)?;
-        self.load_text(&args.file, &text(&args.file)?, &args.overrides())
+        let hidden = read_hidden(&args.file, &args.overrides())?;
+        self.load_text(&args.file, &hidden.text, &hidden.overrides)
     }
 
     /// Loads the text of a scenario, and checks that it can run on these servers.

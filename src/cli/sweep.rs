@@ -7,7 +7,7 @@ use crate::cli::args::{SweepArgs, SweepFormat, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_error, print_failure};
 use crate::cli::input::note;
 use crate::cli::jobs;
-use crate::cli::load::{load_text, reject_ignored_override, text};
+use crate::cli::load::{hide_passwords, load_text, reject_ignored_override, text};
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::servers::{RealServers, replay_command, run_error};
@@ -35,12 +35,13 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     }
     // Standard input cannot be read again for each case.
     let scenario = text(&args.file)?;
-    let comparison = comparison(args, &scenario)?;
+    let mut comparison = comparison(args, &scenario)?;
+    let scenarios = comparison.hide_passwords(args, &scenario)?;
     let real = args.servers.probe()?;
     let mut sweeps = Vec::new();
-    for (_, overrides) in &comparison.cases {
+    for (scenario, (_, overrides)) in scenarios.iter().zip(&comparison.cases) {
         sweeps.push(LoadedSweep::load(
-            &scenario,
+            scenario,
             ReplayOptions { args, real_servers: real.as_ref(), overrides },
         )?);
     }
@@ -162,6 +163,25 @@ fn truncate_to_common_seeds(results: &mut Vec<Results>, seeds: Seeds) -> Option<
 struct SweepComparison {
     key: String,
     cases: Vec<(String, Vec<String>)>,
+}
+
+impl SweepComparison {
+    /// Replaces the passwords in the values and overrides. Returns the scenario of each case, with
+    /// the matching stand-ins.
+    fn hide_passwords(&mut self, args: &SweepArgs, scenario: &[u8]) -> CliResult<Vec<Vec<u8>>> {
+        let mut scenarios = Vec::new();
+        for (value, overrides) in &mut self.cases {
+            let hidden = hide_passwords(&args.file, scenario, overrides)?;
+            scenarios.push(hidden.text);
+            *overrides = hidden.overrides;
+
+            let varied = overrides.last().filter(|_| args.vary.is_some());
+            if let Some((_, hidden_value)) = varied.and_then(|pair| pair.split_once('=')) {
+                hidden_value.clone_into(value);
+            }
+        }
+        Ok(scenarios)
+    }
 }
 
 /// Returns one case for each value of `--vary`, or for each rule disabled by `--without-each`.

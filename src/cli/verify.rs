@@ -6,7 +6,7 @@ use std::num::NonZeroUsize;
 use crate::cli::args::{VerifyArgs, VerifyBackend, VerifyFormat, VerifyReference};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::input::note;
-use crate::cli::load::load_to_run;
+use crate::cli::load::load_with_hidden_args;
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::servers::{replay_command, run_error, server_option};
 use crate::cli::{jobs, output};
@@ -45,7 +45,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     }
 
     let requested = requested_backend(args)?;
-    let mut plan = load_to_run(&args.scenario)?;
+    let (mut plan, scenario) = load_with_hidden_args(&args.scenario)?;
     // Remember the original steps, in order to list those that are not checked.
     let all_steps = plan.steps.clone();
     skip_model_only_parts(&mut plan);
@@ -70,12 +70,13 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
         }
     }
 
-    compare(args, &setup, &server, out)
+    compare(args, &scenario.set, &setup, &server, out)
 }
 
 /// Runs both samples of the experiment, and reports how they differ.
 fn compare(
     args: &VerifyArgs,
+    set: &[String],
     setup: &ComparisonSetup<'_>,
     server: &RealServer,
     out: &mut dyn io::Write,
@@ -105,7 +106,10 @@ fn compare(
     out.flush()?;
 
     if let Some(seed) = comparison.completion.real_failure_seed {
-        note(&format!("run `{}` to reproduce the failure on real servers", replay(args, seed)));
+        note(&format!(
+            "run `{}` to reproduce the failure on real servers",
+            replay(args, set, seed)
+        ));
     }
     Ok(if comparison.is_same() { ExitStatus::Success } else { ExitStatus::Failure })
 }
@@ -238,7 +242,7 @@ fn invalid_scenario_error(plan: &Plan, diagnostics: Vec<Diagnostic>) -> CliError
     CliError::InvalidScenario(Box::new(Rejected { source: plan.source.clone(), diagnostics }))
 }
 
-fn replay(args: &VerifyArgs, seed: Seed) -> String {
+fn replay(args: &VerifyArgs, set: &[String], seed: Seed) -> String {
     let server = server_option(args.server.as_os_str());
-    replay_command(&args.scenario.file, &server, seed, &args.scenario.set)
+    replay_command(&args.scenario.file, &server, seed, set)
 }

@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use crate::cli::args::{JobsArgs, VerifyArgs, VerifyFormat};
 use crate::cli::error::{CliError, CliResult, ExitStatus, write_error};
+use crate::cli::load::hide_in_overrides;
 use crate::cli::progress::{Progress, note_slow_build};
 use crate::cli::servers::program_error;
 use crate::cli::{jobs, output};
@@ -35,7 +36,7 @@ pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> Cli
     }
 
     // Here `--seed` selects the first scenario, so it must not override the seed of each.
-    let mut overrides = args.scenario.overrides();
+    let mut overrides = hide_in_overrides(&args.scenario.overrides())?;
     overrides.retain(|setting| *setting != format!("seed={first_seed}"));
 
     let servers = Servers::single(&args.server).map_err(program_error)?;

@@ -8,7 +8,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure};
 use crate::cli::existing::{self, ConfigFile};
 use crate::cli::input::{note, warn};
 use crate::cli::jobs;
-use crate::cli::load::{name, print_notes};
+use crate::cli::load::{hide_in_overrides, name, print_notes};
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::terminal::width;
 use crate::cli::vary::{parse_vary, without_each_rule};
@@ -369,10 +369,11 @@ impl WhatifRun<'_> {
         err: &mut dyn io::Write,
     ) -> CliResult {
         let (key, values) = parse_vary(vary)?;
+        let settings = Vec::from_iter(values.iter().map(|value| format!("{key}={value}")));
         let mut questions = Vec::new();
-        for value in values {
-            questions
-                .push((value.to_owned(), self.question_with_setting(format!("{key}={value}"))));
+        for (setting, shown) in settings.iter().zip(hide_in_overrides(&settings)?) {
+            let label = shown[key.len() + 1..].to_owned();
+            questions.push((label, self.question_with_setting(setting.clone())));
         }
         self.compare(key, &questions, out, err)
     }

@@ -4,7 +4,7 @@ use std::io;
 
 use crate::cli::args::{WhyArgs, WhyFormat};
 use crate::cli::error::{CliError, CliResult, ExitStatus, parse_time, print_failure};
-use crate::cli::load::load_to_run;
+use crate::cli::load::load_with_hidden_args;
 use crate::cli::progress::Progress;
 use crate::cli::terminal::width;
 use crate::cli::timeline::timeline_time;
@@ -27,8 +27,10 @@ struct WhyResult<'p> {
 }
 
 pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
-    let plan = load_to_run(&args.scenario)?;
-    let Some(text) = &args.question else { return suggest_questions(args, &plan, out, err) };
+    let (plan, scenario) = load_with_hidden_args(&args.scenario)?;
+    let Some(text) = &args.question else {
+        return suggest_questions(args, &scenario.options(), &plan, out, err);
+    };
     let question = Question::parse(text, &plan).map_err(|error| with_suggestions(error, &plan))?;
     // Validate the time before running the scenario.
     parse_time("--at", args.at.as_ref(), &plan)?;
@@ -126,6 +128,7 @@ fn find_suggestions(plan: &Plan) -> (Trace<'_>, Vec<SuggestedQuestion>) {
 /// Prints questions that can be asked about this run.
 fn suggest_questions(
     args: &WhyArgs,
+    options: &[String],
     plan: &Plan,
     out: &mut dyn io::Write,
     err: &mut dyn io::Write,
@@ -149,7 +152,7 @@ fn suggest_questions(
         WhyFormat::Json => report.json(out)?,
         _ => {
             write_caveats(&trace, out)?;
-            report.text_with_options(&args.scenario.options(), out)?;
+            report.text_with_options(options, out)?;
         }
     }
     Ok(report_failure(&trace, plan, err))

@@ -67,6 +67,7 @@ fn replaced_master(cause: WriteLossCause) -> Option<NodeNo> {
         WriteLossCause::StaleMaster { master, is_resolved: false, .. } => Some(master),
         WriteLossCause::StaleMaster { .. }
         | WriteLossCause::Restart(_)
+        | WriteLossCause::Exit(_)
         | WriteLossCause::Flush(_)
         | WriteLossCause::Unknown(_) => None,
     }
@@ -103,6 +104,7 @@ fn page_loss(cause: WriteLossCause, workloads: BTreeMap<String, u64>) -> PageLos
         WriteLossCause::Failover { successor, master, .. } => (successor, master),
         WriteLossCause::StaleMaster { master, successor, .. } => (master, Some(successor)),
         WriteLossCause::Restart(node)
+        | WriteLossCause::Exit(node)
         | WriteLossCause::Flush(node)
         | WriteLossCause::Unknown(node) => (node, None),
     };

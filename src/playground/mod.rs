@@ -31,8 +31,8 @@ use sim_analysis::lesson::{self, GoalResult, prepare_statistic};
 use sim_analysis::sweep::{Seeds, Sweep};
 use sim_core::{Seed, Span, Time, Version};
 use sim_engine::NodeNo;
-use sim_scenario::load;
 use sim_scenario::plan::{Check, Lesson, Plan};
+use sim_scenario::{load, without_passwords};
 
 const SANDBOX: &str = include_str!("../../teaching/sandbox.toml");
 
@@ -65,6 +65,8 @@ enum PageRequest {
     GoOn { text: String },
     /// Sets a scenario key, such as `config.cluster-node-timeout`.
     Set { text: String, key: String, value: String },
+    /// Replaces the passwords of a scenario that is put into a link.
+    Share { text: String },
     /// Checks the answer to a lesson's question.
     Answer { lesson: String, question: LessonQuestion, answer: String },
     /// Checks whether a scenario reaches a lesson's goal.
@@ -154,6 +156,11 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         PageRequest::GoOn { text } => to_json(&json!({ "text": edit::extend_script(&text)? })),
         PageRequest::Set { text, key, value } => {
             to_json(&json!({ "text": edit::set(&text, &key, &value)? }))
+        }
+        PageRequest::Share { text } => {
+            let text =
+                without_passwords(&text).map_err(|rejected| error::from_diagnostics(&rejected))?;
+            to_json(&json!({ "text": text }))
         }
         PageRequest::Answer { lesson, question, answer } => {
             let (_, lesson) = lesson_named(&lesson)?;

@@ -60,9 +60,20 @@ function showErrors(mistakes) {
 
 const base64 = (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
 
-// Returns a URL with the compressed scenario in its fragment.
+// Every way to give a password has one of these words, the option `-a` or `-u`, or an escape sequence.
+const MAY_HAVE_PASSWORD = /auth|pass|user|[^\w\s][au]\b|\\[ux]/i;
+
+// The address follows each edit, so only a text that needs the engine may wait for it.
+async function withoutPasswords(text) {
+  if (!MAY_HAVE_PASSWORD.test(text)) return text;
+  const reply = await askEngine({ ask: "share", text });
+  if (reply.mistakes) throw new RequestFailure(reply.mistakes[0]);
+  return reply.text;
+}
+
+// Returns a URL with the compressed scenario in its fragment. Its passwords are replaced.
 async function urlOf(text) {
-  const compressed = new Blob([text]).stream().pipeThrough(new CompressionStream("gzip"));
+  const compressed = new Blob([await withoutPasswords(text)]).stream().pipeThrough(new CompressionStream("gzip"));
   const bytes = new Uint8Array(await new Response(compressed).arrayBuffer());
   const code = base64(bytes).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
   return `${location.href.split("#")[0]}#s=${code}`;
@@ -87,22 +98,33 @@ $("save").addEventListener("click", () => {
 // A file is opened as a link, and browsers limit the length of a URL to 2 MB.
 const FILE_BYTES_MAX = 1_000_000;
 $("open").addEventListener("click", () => $("file").click());
-$("file").addEventListener("change", async () => {
+$("file").addEventListener("change", () => {
   const [file] = $("file").files;
   if (!file) return;
   $("file").value = "";
   if (file.size > FILE_BYTES_MAX) return notice(`${file.name} is too large: the playground opens files of up to 1 MB.`);
-  const address = await urlOf(await file.text());
-  if (address === location.href) notice(`${file.name} is already open.`);
-  else location.assign(address);
+  openFile(file);
 });
-$("share").addEventListener("click", async () => {
-  const address = await urlOf(TEXT.value);
+async function openFile(file) {
+  const address = await file.text().then(urlOf).catch((error) => showLinkFailure(error, () => openFile(file)));
+  if (address === location.href) notice(`${file.name} is already open.`);
+  else if (address) location.assign(address);
+}
+
+function showLinkFailure(error, retry) {
+  if (!(error instanceof RequestFailure)) throw error;
+  failures.show("action", error, retry);
+}
+
+$("share").addEventListener("click", shareScenario);
+async function shareScenario() {
+  const address = await urlOf(TEXT.value).catch((error) => showLinkFailure(error, shareScenario));
+  if (!address) return;
   const field = element("input", { readonly: "", value: address, "aria-label": "Link" });
   notice("Link to this scenario: ", field);
   field.select();
   navigator.clipboard?.writeText(address).catch(() => {});
-});
+}
 TEXT.addEventListener("scroll", () => {
   $("marks").scrollTop = TEXT.scrollTop;
   $("marks").scrollLeft = TEXT.scrollLeft;

@@ -339,6 +339,43 @@ test("a link from a released sandbox gives the same run", async (t) => {
   ]);
 });
 
+// A link that release 69b092f3 created in its sandbox.
+const STORED_PARTITION = [
+  "H4sIAAAAAAACA22QzWrDMBCE73qKQb3GQfmjpxz6Dr0FHxRlbYvKktGuMYU-fNckpaFUF8Ho29kZSZREOMO-D5UIo2ehyliiDPCoNKUYPMiHwRpzCSV3",
+  "sW9NSPPKNbncqJE4UplFTY7OOaUyyVLqR2te8AZOZcFD2YALZPCi1iMx-54QfMaVwEQZMaNLsR9ka5IXyuFzTbZ3buTt9nDSy5rsew0Mfeh8YlpD3cO0",
+  "5if88znjYB4tuJk08h1SfWe6Uke64Q8vdV5dOdQ4SWuUnljliwGs79bZPevH3CI3IUU0Ac2EV22uHQRXDJRSsZtf_MCYfJUoseQ7-KXzLND92Dt-Zo_u",
+  "X-8d-tXbbuzio-DkTmxb8w21XPHNvAEAAA",
+].join("");
+
+test("a link with a partition from a released sandbox gives the same run", async (t) => {
+  const page = await open(t, `${NATIVE}#s=${STORED_PARTITION}`);
+  assert.match(await textOf(page), /"after 3s partition 7000 \| rest for 20s"/);
+  const commands = await page.evaluate(() => runResult.commands.map(({ until, printed }) => [until, printed]));
+  assert.deepEqual(commands, [
+    [3131800, "OK\n"],
+    [42157757, '"hello"\n'],
+  ]);
+});
+
+test("a challenge link of release 69b092f3 opens with its score", async (t) => {
+  const page = await open(t, `${NATIVE}#challenge=1.one-kill.1`);
+  assert.match(await page.locator("#kind").textContent(), /^Challenge 1\b/);
+  assert.match(await page.locator("#task").textContent(), /1 step/);
+});
+
+test("neither a shared link nor the address has a password", async (t) => {
+  const page = await open(t, `${NATIVE}#s=${STORED_PARTITION}`);
+  const text = (await textOf(page)).replace("[config]", '[config]\nmasterauth = "hunter2"');
+  await write(page, text);
+  await page.locator("#share").click();
+  const link = await page.locator("#notice input").inputValue();
+  await page.waitForFunction((link) => location.href === link, link);
+
+  const shared = await page.evaluate((code) => textFromLink(code), link.split("#s=")[1]);
+  assert.equal(shared, text.replace("hunter2", "hidden-1"));
+  assert.equal(await textOf(page), text);
+});
+
 test("a challenge link from the second release opens its challenge", async (t) => {
   const page = await open(t, `${NATIVE}#challenge=1.lost-write.3`);
   assert.match(await page.locator("#kind").textContent(), /^Challenge 2\b/);

@@ -173,6 +173,13 @@ impl Wall {
         Millis((self.0 / 1_000) as i64)
     }
 
+    /// Returns the microseconds since `earlier`. They are negative if the clock has been set back.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn micros_since(self, earlier: Wall) -> i64 {
+        self.0.wrapping_sub(earlier.0).cast_signed()
+    }
+
     /// Returns the Unix time in whole seconds.
     #[must_use]
     pub const fn secs(self) -> i64 {

@@ -65,6 +65,11 @@ pub trait SinkHooks {
     /// Inspects a workload at the end of the run, if it has stopped or an expectation has failed.
     fn inspect_unfinished_workload(&mut self, _workload: &WorkloadDriver, _world: &World) {}
 
+    /// Returns true for a transcript, which lists the cluster if its script has no output.
+    fn lists_cluster(&mut self) -> bool {
+        false
+    }
+
     /// Called around the execution of each step.
     fn step_progress(&mut self, _at: Time, _step: &PlannedStep, _progress: StepProgress) {}
 

@@ -200,6 +200,10 @@ impl SinkHooks for WarningCollector<'_> {
         }
     }
 
+    fn lists_cluster(&mut self) -> bool {
+        self.sink.hooks().lists_cluster()
+    }
+
     fn inspects_links(&mut self) -> bool {
         self.sink.hooks().inspects_links()
     }

@@ -57,6 +57,8 @@ pub enum Topic {
     /// The step uses a phrase that is known to be ambiguous. The hint for this error takes
     /// precedence over generic hints.
     AmbiguousPhrase,
+    /// An assertion has failed because it could not be decided, not because it is false.
+    Undecided,
 }
 
 /// The error returned for an invalid scenario.
@@ -118,7 +120,8 @@ impl Diagnostic {
 
     #[doc(hidden)]
     #[must_use]
-    pub(crate) fn with_topic(mut self, topic: Topic) -> Diagnostic {
+    #[doc(hidden)]
+    pub fn with_topic(mut self, topic: Topic) -> Diagnostic {
         self.topic = topic;
         self
     }

@@ -22,10 +22,12 @@ mod files;
 mod filters;
 mod guessed_keys;
 mod hash_tag;
+mod hidden;
 mod imports;
 pub mod listing;
 mod located;
 mod node_directory;
+mod passwords;
 mod pasted;
 pub mod plan;
 mod pod_options;
@@ -59,9 +61,11 @@ pub use crate::file::{
 pub use crate::files::NodeFile;
 pub use crate::filters::{Filter, FilterOutput};
 pub use crate::hash_tag::hash_tag;
-pub use crate::imports::{FileSource, Files, PasswordMask};
+pub use crate::hidden::{hide_passwords, spells_out_password, without_passwords};
+pub use crate::imports::{FileSource, Files};
 pub use crate::located::Located;
 pub use crate::node_directory::{DEFAULT_IP, GroupKind, NodeDirectory, NodeLookupError};
+pub use crate::passwords::{ReplacedScenario, StandIns};
 pub use crate::pasted::prompt::RedisPrompt;
 pub use crate::pasted::tool::is_same_kubectl_command;
 pub use crate::relocate::{OptionOrigin, relocate};
@@ -76,7 +80,9 @@ use toml::Spanned;
 use crate::diagnostic::{Diagnostic, Rejected, Topic};
 use crate::imports::{CredentialUse, Imports};
 use crate::listing::ListedCluster;
+use crate::passwords::KeptPasswords;
 use crate::plan::Plan;
+use crate::plan::recording::predates_imported_passwords;
 use crate::tree::TreeTable;
 use sim_core::SharedSort;
 
@@ -112,6 +118,9 @@ pub fn load_with(
 /// Like [`load_with`], but takes a [`FileSource`], which can report that a file is outside the
 /// scenario's directory.
 ///
+/// A password of an imported file is replaced by a stand-in, unless the scenario spells it out. For
+/// output that is no transcript, call [`hide_passwords`] first.
+///
 /// # Errors
 /// Fails if the scenario or any of its files is invalid. All errors are returned together.
 pub fn load_from(
@@ -120,11 +129,46 @@ pub fn load_from(
     overrides: &[String],
     files: &dyn FileSource,
 ) -> Result<Plan, Box<Rejected>> {
-    let (mut file, source, errors) = read(name, bytes, overrides)?;
+    load_keeping(name, bytes, overrides, files, KeptPasswords::Written)
+}
+
+/// Like [`load_from`], but the nodes get the real passwords, which real clients send.
+///
+/// # Errors
+/// Fails if the scenario or any of its files is invalid. All errors are returned together.
+pub fn load_for_real_clients(
+    name: &str,
+    bytes: &[u8],
+    files: &dyn FileSource,
+) -> Result<Plan, Box<Rejected>> {
+    load_keeping(name, bytes, &[], files, KeptPasswords::All)
+}
+
+fn load_keeping(
+    name: &str,
+    bytes: &[u8],
+    overrides: &[String],
+    files: &dyn FileSource,
+    kept: KeptPasswords,
+) -> Result<Plan, Box<Rejected>> {
+    let (mut file, mut source, mut errors) = read(name, bytes, overrides)?;
+
+    // A served scenario has been migrated by `parse`, and has lost its label since.
+    let mut credentials = CredentialUse::Apply(StandIns::default());
+    if kept != KeptPasswords::All && predates_imported_passwords(&file, &source) {
+        credentials = CredentialUse::Skip;
+    } else if file.redis_conf.is_some() || passwords::names_stand_in(overrides) {
+        let (replaced, stand_ins) = hidden::replace(name, bytes, overrides, files, kept)?;
+        if errors.is_empty() && (replaced.text != bytes || replaced.overrides != overrides) {
+            (file, source, errors) = read(name, &replaced.text, &replaced.overrides)?;
+        }
+        credentials = CredentialUse::Apply(stand_ins);
+    }
+
     if source.is_steps_only() {
         file.title.get_or_insert_with(|| Located::new(steps_only::title(overrides)));
     }
-    finish(file, source, errors, Imports::new(files, CredentialUse::Apply))
+    finish(file, source, errors, Imports::new(files, credentials))
 }
 
 /// Like [`load_from`], but skips the passwords of the redis.conf, which the caller must check.
@@ -148,12 +192,7 @@ pub fn load_without_credentials(
 /// Fails if the settings are invalid. The errors have no location, because there is no source text.
 pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
     file.script = Located::new(ScriptTable { steps: Vec::new(), ..file.script.value });
-    finish(
-        file,
-        Source::new("", String::new()),
-        Vec::new(),
-        Imports::new(&NO_FILES, CredentialUse::Apply),
-    )
+    finish(file, Source::new("", String::new()), Vec::new(), Imports::without_files())
 }
 
 /// Builds a plan that runs the first `count` steps of `shared` and then the script of `file`.
@@ -163,7 +202,7 @@ pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
 #[must_use]
 pub fn load_after_steps(shared: &Plan, count: usize, mut file: ScenarioFile) -> Option<Plan> {
     let (mut source, mut errors) = (shared.source.clone(), Vec::new());
-    Imports::new(&NO_FILES, CredentialUse::Apply).resolve(&mut file, &mut source, &mut errors);
+    Imports::without_files().resolve(&mut file, &mut source, &mut errors);
     plan::build_after(&shared.steps[..count], file, source, errors)
 }
 
@@ -206,6 +245,7 @@ fn finish(
             plan.unknown_directives = std::mem::take(&mut imports.unrecognised);
             let mut no_errors = Vec::new();
             imports.redact(&mut plan.source, &mut no_errors);
+            plan.stand_ins = imports.into_stand_ins();
             Ok(plan)
         }
         Err((mut source, mut errors)) => {
@@ -231,6 +271,9 @@ pub fn parse(
         return reject(source, errors);
     }
 
+    if predates_imported_passwords(&file, &source) {
+        clear_imported_credentials(&mut file);
+    }
     plan::implied::make_explicit(&mut file, &source);
     if !file.script.value.has_auto_wait() {
         let directory = plan::roster(&file, &source);
@@ -238,6 +281,15 @@ pub fn parse(
             plan::split_sequences(&file.script.value.steps, &source, &directory);
     }
     Ok(file)
+}
+
+/// Overrides the credentials of the redis.conf in `[config]`, unless that sets them already.
+fn clear_imported_credentials(file: &mut ScenarioFile) {
+    for name in ["requirepass", "masterauth", "masteruser"] {
+        if !file.config.0.iter().any(|directive| directive.is(name)) {
+            file.config.0.push(Directive::new(name, ""));
+        }
+    }
 }
 
 /// Builds a [`Rejected`] error, sorting the diagnostics and removing redundant ones.

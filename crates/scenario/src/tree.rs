@@ -104,7 +104,7 @@ pub(super) struct KeyOverride {
 /// Fails if the `=` is missing or the key is invalid.
 pub(super) fn parse_override(source: &mut Source, pair: &str) -> Result<KeyOverride, Diagnostic> {
     let name = format!("--set {pair}");
-    let Some((key, value)) = pair.split_once('=') else {
+    let Some((key, _)) = pair.split_once('=') else {
         let start = source.add(name, pair);
         let span = start..start + pair.len();
         return Err(Diagnostic::new(
@@ -115,14 +115,9 @@ pub(super) fn parse_override(source: &mut Source, pair: &str) -> Result<KeyOverr
         .hint("use the form `--set network.latency=5ms`"));
     };
 
-    // Try the value as TOML, and then as a string.
-    let quoted = toml::Value::String(value.to_owned()).to_string();
-    for value in [value, quoted.as_str()] {
-        let text = format!("{key}={value}");
-        if !text.contains('\n') && DeTable::parse(&text).is_ok() {
-            let start = source.add(name, text.clone());
-            return Ok(KeyOverride { text, start });
-        }
+    if let Some(text) = override_toml(pair) {
+        let start = source.add(name, text.clone());
+        return Ok(KeyOverride { text, start });
     }
 
     let start = source.add(name, pair);
@@ -131,6 +126,14 @@ pub(super) fn parse_override(source: &mut Source, pair: &str) -> Result<KeyOverr
         start..start + key.len(),
         "expected a key such as `network.latency`",
     ))
+}
+
+/// Returns an override as a line of TOML. Its value is tried as TOML, and then as a string.
+pub(super) fn override_toml(pair: &str) -> Option<String> {
+    let (key, value) = pair.split_once('=')?;
+    let quoted = toml::Value::String(value.to_owned()).to_string();
+    let mut lines = [value, quoted.as_str()].into_iter().map(|value| format!("{key}={value}"));
+    lines.find(|text| !text.contains('\n') && DeTable::parse(text).is_ok())
 }
 
 /// Applies an override to the table.

@@ -229,7 +229,7 @@ pub(in crate::cli) struct GraphArgs {
 }
 
 /// A scenario and the options that override its keys.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(in crate::cli) struct ScenarioArgs {
     /// The scenario file, `-` for standard input, or `@NAME` for a built-in scenario (see
     /// `sim examples`).

@@ -8,7 +8,7 @@ use crate::cli::fuzz::listing::BaseListing;
 use crate::cli::input::{self, ScenarioFiles};
 use crate::cli::load;
 use sim_fuzz::{BaseScenario, InvalidBaseScenario, Profile, embed_files};
-use sim_scenario::{Located, ScenarioFile, draft};
+use sim_scenario::{Located, ReplacedScenario, ScenarioFile, draft};
 
 /// Loads the scenario or the CLUSTER NODES listing at `path`, and reviews it.
 pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResult<BaseScenario> {
@@ -20,8 +20,9 @@ pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResu
         text = read.scenario().into_bytes();
         listing = Some(read);
     }
+    let ReplacedScenario { text, overrides: given } = load::hide_passwords(path, &text, &args.set)?;
     let files = ScenarioFiles::of(path);
-    let set = &with_assumptions(&name, &text, &args.set, &files, profile);
+    let set = &with_assumptions(&name, &text, &given, &files, profile);
     let file = sim_scenario::parse(&name, &text, set).map_err(CliError::InvalidScenario)?;
 
     // Also load the scenario as `sim run` would, for diagnostics that point into the user's file.
@@ -54,7 +55,7 @@ pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResu
         // Unlike `sim run`, the fuzzer accepts an empty script and workloads that are not started.
         Err(rejected) => rejected.source,
     };
-    let base = base.with_source(source);
+    let base = base.with_source(source).with_overrides(given);
     // The steps of a procedure only get their roles once the search is set up.
     if args.schedules.survive.is_empty() || !base.is_procedure() {
         validate(&base, args, profile)?;

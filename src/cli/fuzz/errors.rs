@@ -28,6 +28,9 @@ impl From<CampaignError> for CliError {
             CampaignError::Mismatch { .. } => "use a new `--out` directory for this campaign",
             CampaignError::Host(_) => "",
             CampaignError::NotEmpty(_) => "use a new or empty directory",
+            CampaignError::InUse(_) | CampaignError::Superseded(_) => {
+                "let that search end, or use another `--out` directory"
+            }
             CampaignError::ArchiveInUse(_) => "move it elsewhere, then resume again",
             CampaignError::ServerMismatch { .. } => {
                 "pass the same build to `--on-server` for the whole campaign"

@@ -8,6 +8,7 @@ mod ignored;
 mod junit;
 mod listing;
 mod on_server;
+pub(super) mod panics;
 mod printer;
 #[cfg(unix)]
 mod real;
@@ -86,6 +87,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         let campaign = campaign(args, server.as_ref())?;
         Ok((server, campaign))
     })?;
+    panics::remember(&show::command(args, &campaign));
     if args.with_each {
         note_slow_build();
         return measure_rule_effects(&campaign, args, &signals, out);
@@ -112,7 +114,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         note_slow_build();
     }
 
-    let mut replay = show::command(args);
+    let mut replay = show::command(args, &run.campaign);
     if let Some(server) = &run.state.server {
         replay.run_args.extend(server.run_args());
     }
@@ -432,6 +434,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     // Any shard can rebuild a finding, because they all have the same settings.
     let dir = args.out.as_ref().unwrap_or(&args.from[0]);
     let mut replay = show::command_for_dir(dir);
+    panics::remember(&replay);
     if let Some(server) = &run.state.server {
         replay.run_args.extend(server.run_args());
     }
@@ -503,7 +506,7 @@ fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
 
 fn shrunk_text(args: &ShrinkArgs) -> CliResult<String> {
     let name = load::name(&args.file);
-    let text = load::text(&args.file)?;
+    let text = load::read_hidden(&args.file, &[])?.text;
     // Validate the original text first, so that errors point into the user's file.
     load::load_text(&args.file, &text, &[])?;
 

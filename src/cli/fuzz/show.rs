@@ -12,8 +12,8 @@ use sim_core::Seed;
 use sim_fuzz::driver::{LAST_RELEASE_WITH_ALL_GENERATORS, RetiredCases, directory};
 use sim_fuzz::report::{ReplayCommand, finding_id, replay};
 use sim_fuzz::{
-    Campaign, FuzzedServer, GENERATOR_REVISION, Profile, SCRIPT_SEED, ScriptCaseId, ShrinkCache,
-    parse_example_id, parse_keyed_case_id, script_failure,
+    BaseScenario, Campaign, FuzzedServer, GENERATOR_REVISION, Profile, SCRIPT_SEED, ScriptCaseId,
+    ShrinkCache, parse_example_id, parse_keyed_case_id, script_failure,
 };
 use sim_scenario::escape::Escaped;
 
@@ -42,7 +42,7 @@ pub(super) fn run(
 /// `during-SEED-NUMBER` for a fault during the script, or `keys-SEED` for the script with existing keys.
 fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
     if let Some(dir) = &args.out {
-        if !campaign_args(args).is_empty() {
+        if !campaign_args(args, &args.set).is_empty() {
             let message = "with `--out`, `--show` takes the campaign's settings from the directory";
             return Err(CliError::usage(message, "remove either `--out` or the other arguments"));
         }
@@ -234,10 +234,13 @@ pub(super) fn command_for_dir(dir: &Path) -> ReplayCommand {
 }
 
 /// Returns the replay command for a search.
-pub(super) fn command(args: &SearchArgs) -> ReplayCommand {
+pub(super) fn command(args: &SearchArgs, campaign: &Campaign) -> ReplayCommand {
     match &args.out {
         Some(dir) => command_for_dir(dir),
-        None => ReplayCommand { fuzz_args: campaign_args(args), run_args: Vec::new() },
+        None => ReplayCommand {
+            fuzz_args: campaign_args(args, overrides(campaign)),
+            run_args: Vec::new(),
+        },
     }
 }
 
@@ -264,7 +267,7 @@ fn is_stream(path: &Path) -> bool {
 }
 
 /// Returns the arguments that determine which test case a seed stands for.
-pub(super) fn campaign_args(args: &SearchArgs) -> Vec<String> {
+pub(super) fn campaign_args(args: &SearchArgs, overrides: &[String]) -> Vec<String> {
     let mut words = Vec::from_iter(args.scenario.as_deref().map(text));
     let units = Vec::from_iter(args.schedules.survive.iter().map(|kind| kind.as_str()));
     match units[..] {
@@ -272,7 +275,7 @@ pub(super) fn campaign_args(args: &SearchArgs) -> Vec<String> {
         ["node", "host", "zone"] => words.push("--survive".to_owned()),
         _ => words.push(format!("--survive={}", units.join(","))),
     }
-    words.extend(setting_args(args));
+    words.extend(setting_args(args, overrides));
     words.extend(given_options(exhaustive::options(&args.schedules)));
     words
 }
@@ -282,7 +285,12 @@ pub(super) fn base_args(args: &SearchArgs, campaign: &Campaign) -> Vec<String> {
     if let Some(dir) = &args.out {
         return base_args_for_dir(dir, campaign);
     }
-    args.scenario.as_deref().map(text).into_iter().chain(setting_args(args)).collect()
+    args.scenario
+        .as_deref()
+        .map(text)
+        .into_iter()
+        .chain(setting_args(args, overrides(campaign)))
+        .collect()
 }
 
 /// Like [`base_args`], but for a campaign that is saved in `dir`.
@@ -292,14 +300,19 @@ pub(super) fn base_args_for_dir(dir: &Path, campaign: &Campaign) -> Vec<String> 
     words
 }
 
-fn setting_args(args: &SearchArgs) -> Vec<String> {
+/// Returns the values of `--set`, with stand-ins for any passwords.
+pub(super) fn overrides(campaign: &Campaign) -> &[String] {
+    campaign.base.as_ref().map_or(&[], BaseScenario::overrides)
+}
+
+fn setting_args(args: &SearchArgs, overrides: &[String]) -> Vec<String> {
     let mut options = vec![
         ("--profile", args.profile.clone().filter(|name| name != args.default_profile_name())),
         ("--as", args.version.clone()),
         ("--on-server", args.on_server.as_deref().map(text)),
         ("--without", args.without.clone()),
     ];
-    options.extend(args.set.iter().map(|setting| ("--set", Some(setting.clone()))));
+    options.extend(overrides.iter().map(|setting| ("--set", Some(setting.clone()))));
     given_options(options)
 }
 

@@ -442,6 +442,8 @@ fn write_man_pages(directory: &Path) -> CliResult {
         OutputKind { name: "a sim man page", matches: |text| text.contains("\n.TH sim") };
     let mut root = command().disable_help_subcommand(true);
     root.build();
+    std::fs::create_dir_all(directory)
+        .map_err(|error| CliError::Create { name: directory.display().to_string(), error })?;
 
     // Check every path first, so that a refused one leaves no partial set of pages.
     let mut pending = vec![&root];

@@ -11,6 +11,7 @@ use crate::cli::input::{ScenarioFiles, is_stdin};
 use crate::cli::load;
 use crate::playground::limits;
 use sim_fuzz::embed_files;
+use sim_scenario::ReplacedScenario;
 
 pub(super) struct ScenarioInput {
     args: ScenarioArgs,
@@ -43,7 +44,7 @@ impl ScenarioInput {
     }
 }
 
-/// Describes an error without an excerpt, which could show a password from a redis.conf.
+/// Describes an error without an excerpt, which could show any secret of a redis.conf.
 fn summary(error: &CliError) -> String {
     if let CliError::InvalidScenario(rejected) = error
         && let Some(first) = rejected.diagnostics.first()
@@ -59,12 +60,12 @@ fn summary(error: &CliError) -> String {
 }
 
 /// Returns the text of a scenario with its overrides and the files that it refers to, because
-/// simulations read no files.
+/// simulations read no files. The text has no passwords.
 fn self_contained_text(scenario: &ScenarioArgs) -> CliResult<String> {
     let path = &scenario.file;
-    let overrides = scenario.overrides();
     let name = load::name(path);
-    let bytes = load::text(path)?;
+    let ReplacedScenario { text: bytes, overrides } =
+        load::read_hidden(path, &scenario.overrides())?;
     let plan = load::load_text(path, &bytes, &overrides)?;
     let too_large = |error| CliError::usage(format!("{name}: {error}"), "use `sim run` instead");
     limits::check_plan(&plan).map_err(too_large)?;

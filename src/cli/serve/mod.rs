@@ -28,6 +28,7 @@ use crate::live::{LiveCluster, ServerError, Speed, free_port};
 use sim_runner::LiveSession;
 use sim_scenario::ScenarioFile;
 use sim_scenario::diagnostic::Rejected;
+use sim_scenario::load_for_real_clients;
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::recording::SESSION_END;
 use sim_servers::comparison::check_external_addresses;
@@ -78,7 +79,7 @@ fn serve(
     let path = scenario_path(args);
     let name = load::name(path);
     let imported = ImportedFiles::new(ScenarioFiles::of(path));
-    let load_plan = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &imported);
+    let load_plan = |text: &str| load_for_real_clients(&name, text.as_bytes(), &imported);
     let file = scenario(args, origin, &load_plan)?;
 
     // The server begins another session for each reset. Only the first may read from the disk.
@@ -273,7 +274,7 @@ fn has_fixed_ports(args: &ServeArgs, origin: &ScenarioOrigin) -> CliResult<bool>
     let path = scenario_path(args);
     let name = load::name(path);
     let files = ScenarioFiles::of(path);
-    let load_plan = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &files);
+    let load_plan = |text: &str| load_for_real_clients(&name, text.as_bytes(), &files);
     let file = scenario(args, origin, &load_plan)?;
     if file.node.iter().any(|node| node.value.real.as_ref().is_some_and(|real| real.value)) {
         let message = "`--faults` cannot be used with real servers";

@@ -51,6 +51,7 @@ impl TestMode<'_> {
 
 pub(super) struct ScenarioTest<'a> {
     name: String,
+    path: PathBuf,
     snapshot: SnapshotPath,
     mode: TestMode<'a>,
     /// The loaded test case, or an early outcome if there is no need to run it.
@@ -95,7 +96,7 @@ impl<'a> ScenarioTest<'a> {
                 None => load_for_model(path, is_named, mode),
             };
             let ready = plan.and_then(|plan| ReadyCase::load(plan, path, &snapshot, mode));
-            tests.push(ScenarioTest { name, snapshot, mode, ready });
+            tests.push(ScenarioTest { name, path: path.to_path_buf(), snapshot, mode, ready });
         }
         Ok(tests)
     }
@@ -119,6 +120,7 @@ impl<'a> ScenarioTest<'a> {
         let shared_file = ready.and_then(|ready| ready.shared_file.as_ref());
         TestCaseResult {
             name: self.name.clone(),
+            path: self.path.clone(),
             snapshot: display_name(shared_file.unwrap_or(&self.snapshot.file)),
             revision_note: ready.and_then(ReadyCase::revision_note),
             denial: ready

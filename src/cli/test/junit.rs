@@ -4,12 +4,14 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use crate::cli::error::ExitStatus;
+use crate::cli::load;
 use crate::cli::output::OutputKind;
 use crate::cli::test::case::TestMode;
 use crate::cli::test::failure::failure;
 use crate::cli::test::outcome::{CaseOutcome, TestCaseResult, are_all_ignored};
 use crate::cli::test::print::{EXIT_CODE_ONLY, NOTHING_RAN};
 use sim_runner::report::XmlEscaped;
+use sim_scenario::spells_out_password;
 
 pub(super) const JUNIT_FILES: OutputKind =
     OutputKind { name: "a JUnit report", matches: |text| text.contains("<testsuite") };
@@ -36,6 +38,20 @@ pub(in crate::cli) enum JunitOutcome {
         summary: String,
         details: String,
     },
+}
+
+impl JunitCase {
+    /// Removes the texts that can quote the scenario or its transcript.
+    fn remove_quotations(&mut self) {
+        self.warnings.clear();
+        if let JunitOutcome::Failure { summary, details }
+        | JunitOutcome::Error { summary, details } = &mut self.outcome
+        {
+            "the test failed".clone_into(summary);
+            "the scenario has a password, so the details are only in the output of `sim test`"
+                .clone_into(details);
+        }
+    }
 }
 
 impl JunitOutcome {
@@ -94,13 +110,16 @@ pub(super) fn write(
 ) -> io::Result<()> {
     let mut cases = Vec::new();
     for result in results {
-        let outcome = JunitOutcome::of(result, mode);
-        cases.push(JunitCase {
+        let mut case = JunitCase {
             name: result.name.clone(),
             elapsed: result.elapsed,
-            outcome,
+            outcome: JunitOutcome::of(result, mode),
             warnings: result.warnings.clone(),
-        });
+        };
+        if load::text(&result.path).is_ok_and(|text| spells_out_password(&text)) {
+            case.remove_quotations();
+        }
+        cases.push(case);
     }
     // CI systems show a report that only has skipped cases as green.
     if are_all_ignored(results) {

@@ -1,6 +1,7 @@
 //! The outcome of a test case.
 
 use sim_runner::warnings::Denial;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::cli::error::{CliError, ExitStatus};
@@ -122,6 +123,7 @@ impl From<CliError> for CaseOutcome {
 #[derive(Debug)]
 pub(super) struct TestCaseResult {
     pub(super) name: String,
+    pub(super) path: PathBuf,
     /// The path of the snapshot, for messages.
     pub(super) snapshot: String,
     /// An explanation if another revision of the model has stored the snapshot.

@@ -177,6 +177,10 @@ fn fuzzer_and_command_line_resume_the_same_directory() -> Result {
     assert_runs_one_case("0..2");
     assert_eq!(stored().profile(SMALL_PROFILE).start()?.cases(), 3);
 
+    // Its results would replace those that the command line has added since.
+    let outdated = fuzzer.run(1).unwrap_err();
+    assert!(outdated.to_string().contains("another search has changed the campaign"), "{outdated}");
+
     let error = stored().start().unwrap_err();
     assert_eq!(error.kind(), ErrorKind::InvalidInput);
     assert!(error.to_string().ends_with("a campaign with a different profile"), "{error}");

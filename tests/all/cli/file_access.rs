@@ -223,6 +223,7 @@ fn only_the_output_modules_and_the_harness_of_real_servers_write_files() {
     let allowed = [
         "src/cli/output.rs",
         "crates/fuzz/src/driver/atomic_file.rs",
+        "crates/fuzz/src/driver/lock.rs",
         "crates/servers/src/process",
     ]
     .map(common::path);
@@ -231,4 +232,11 @@ fn only_the_output_modules_and_the_harness_of_real_servers_write_files() {
         let code = code.split("#[cfg(test)]\nmod tests {").next().unwrap();
         assert!(!calls.iter().any(|call| code.contains(call)), "{}", file.display());
     }
+}
+
+#[test]
+fn the_directory_of_the_man_pages_is_created() {
+    let project = Project::with(&[]);
+    project.sim("man --out share/man").assert(0, &[]);
+    assert!(project.files("share/man").keys().any(|name| name.ends_with("/sim.1")));
 }

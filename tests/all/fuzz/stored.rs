@@ -7,7 +7,7 @@
 //! `sim fuzz --seeds 10..11 --out format3`. Formats 6 and 8 to 12 have the same exhaustive search
 //! of their `ground.toml`, and `format9-survive` was started with `--survive --runs 30`. The tests
 //! of `format9-valkey`, `format10-listing` and `format12-runbook` repeat their commands,
-//! as do those of `format12-sleep`, `format13` and `format13-survive`. `format12-exposed` was written
+//! as do those of `format12-sleep`, `format13`, `format13-survive` and `format14`. `format12-exposed` was written
 //! with `--survive=node --runs 1`, and `format13-generator3` with `--survive=zone --runs 1` and a
 //! profile that has `generator = 3`.
 
@@ -488,4 +488,29 @@ fn every_test_case_in_a_report_is_shown_from_its_stored_text() {
     for id in ids {
         project.sim(&format!("fuzz --out all --show {id}")).assert(0, &["[script]"]);
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_campaign_with_a_password_reports_replays_and_resumes_without_it() {
+    let project = project_with(&["format14"]);
+    let before = project.read("format14/campaign.json");
+    assert!(before.contains("hunter2"));
+
+    let merged = project.sim("fuzz merge format14 --out merged");
+    merged.assert(1, &[LABEL, "FAILED: a promise is broken in 1 of 1", "--show 2-86e1"]);
+    project.sim("fuzz report format14").assert(0, &[]);
+    assert!(!project.read("format14/report.html").contains("hunter2"));
+    for (name, text) in project.files("merged") {
+        assert!(!text.contains("hunter2"), "{name}");
+    }
+
+    let shown = project.sim("fuzz --out format14 --show 2-86e1");
+    project.write("finding.toml", &shown.assert(0, &["hidden-1"]).assert_lacks("hunter2").stdout);
+    project.sim("run finding.toml").assert(1, &["expect workload app lost = 0", "35 lost"]);
+
+    project.write("scenario.toml", &project.read("format14/input.toml"));
+    let resumed = project.sim("fuzz scenario.toml --seeds 2..2 --out format14 --for 1us");
+    assert!(resumed.stderr.contains(SET_ASIDE), "{}", resumed.stderr);
+    assert_eq!(project.read("format14/earlier-checker/campaign.json"), before);
 }

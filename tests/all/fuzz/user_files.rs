@@ -104,3 +104,22 @@ fn a_path_with_spaces_is_quoted_as_one_word() {
     let screen = String::from_utf8_lossy(&output.stdout);
     assert!(screen.contains("sim fuzz --out 'o a b' --show 19-"), "{output:?}");
 }
+
+#[test]
+fn a_second_search_in_a_directory_is_refused() {
+    const SEARCH: &str = "fuzz --seeds 1..1 --out hunt --for 1us";
+
+    let project = Project::with(&[]);
+    project.sim(SEARCH).assert(0, &[]);
+    let before = project.files("hunt");
+
+    let other_search = fs::File::open(project.path("hunt/.lock")).unwrap();
+    other_search.lock().unwrap();
+    project.sim(SEARCH).assert(2, &["another search is using hunt"]);
+    assert_eq!(project.files("hunt"), before);
+
+    // Reading needs no lock.
+    project.sim("fuzz --out hunt --show 1").assert(0, &["[script]"]);
+    other_search.unlock().unwrap();
+    project.sim(SEARCH).assert(0, &[]);
+}

@@ -67,8 +67,9 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["query"],
             &["step"],
             &["listing", "steps_only"],
+            &["passwords"],
             &["imports", "plan"],
-            &["aliases", "draft", "relocate", "explicit_waits"],
+            &["aliases", "draft", "hidden", "relocate", "explicit_waits"],
         ],
     ),
     (

@@ -2,6 +2,7 @@
 
 mod budgets;
 mod bundled;
+mod cluster_listings;
 pub mod data_loss;
 mod determinism;
 mod failure_causes;

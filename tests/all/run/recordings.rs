@@ -3,7 +3,9 @@
 //! The files in `tests/data/sessions` must not be regenerated. Each is named after the release and
 //! the server version with which `sim serve --save` recorded it.
 
-use redis_cluster_sim::{load, transcript};
+use std::fs;
+
+use redis_cluster_sim::{load, load_with, transcript};
 
 use crate::common;
 
@@ -25,9 +27,13 @@ fn replay(text: &str) -> String {
 #[ignore = "slow"]
 fn recorded_failovers_of_earlier_releases_replay_to_their_end() {
     let sessions = common::files_below("tests/data/sessions", "toml");
-    assert!(sessions.len() >= 14);
+    assert!(sessions.len() >= 17);
     for (path, text) in sessions {
-        assert!(replay(&text).contains("the end of the session"), "{}", path.display());
+        let files = |name: &str| fs::read(path.with_file_name(name)).map_err(|it| it.to_string());
+        let plan = load_with("session.toml", text.as_bytes(), &[], &files).unwrap();
+        let replayed =
+            transcript(&plan).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        assert!(replayed.contains("the end of the session"), "{}", path.display());
     }
 }
 

@@ -223,12 +223,32 @@ fn a_rollout_of_large_pods_needs_a_probe_that_awaits_the_sync() {
 }
 
 #[test]
+fn a_clock_may_step_back_during_a_save_or_a_load() {
+    let operations = [
+        ("kill 7000 for 1s", 7000),
+        ("on 7000 bgsave", 7000),
+        ("on 7000 bgrewriteaof", 7000),
+        ("on 7000 config set appendonly yes", 7000),
+        ("kill 7003 for 1s", 7003),
+    ];
+    for (operation, node) in operations {
+        let steps = format!(
+            "{operation}; wait 3s; clock {node} -60s; on {node} info; wait 40s; on {node} info; \
+             expect {node} running"
+        );
+        assert_passes("redis-7.4", SLOW, "hz = 1", &steps);
+    }
+}
+
+#[test]
 fn invalid_data_gets_a_located_error() {
     let formed = "cluster = { masters = 3, formed = true }\nscript.steps = ['wait 1s']\n";
     let unformed = "cluster = { masters = 3, formed = false }\nscript.steps = ['start all']\n";
     for (head, line, problem) in [
         (formed, "data.size = 'large'", "not a number of bytes"),
         (formed, "data.size = '20 gigs'", "unknown unit `gigs`"),
+        (formed, "data.size = 20", "the unit is missing"),
+        (formed, "data.size = '20'", "write `\"20gb\"` or `\"20mb\"`"),
         (formed, "data.size = '5000gb'", "must be at most `4096gb`"),
         (formed, "data.size = '99999999999999999999gb'", "too large"),
         (formed, "data.load-speed = 0", "must be at least `100kb`"),

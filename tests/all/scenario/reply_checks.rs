@@ -420,7 +420,6 @@ fn audit_during_loading_reports_no_lost_writes() {
           "send 4000 times via 7000 set key:{n} VALUE",
           "kill 7000",
           "restart 7000",
-          "expect workload shop lost = 0",
           "expect workload shop unknown > 0",
           "wait 10s",
           "expect workload shop unknown = 0",
@@ -430,4 +429,10 @@ fn audit_during_loading_reports_no_lost_writes() {
     let text = text.replace("VALUE", &"x".repeat(2_000));
     let plan = sim_scenario::load("inline", text.as_bytes(), &[]).unwrap();
     record_run(&plan);
+
+    // While the node loads, the writes are not lost, and not yet known to be kept.
+    let early = text.replace("unknown > 0", "lost = 0");
+    let (_, summary) =
+        common::try_run(&sim_scenario::load("inline", early.as_bytes(), &[]).unwrap());
+    assert_eq!(summary.failure.unwrap().message, "this expectation cannot be decided");
 }

@@ -41,7 +41,7 @@ examples! {
     Step::Command(Command::Server(_)) => ["kill 7001; redis-server 7001/redis.conf"],
     Step::Command(Command::Cat(_)) => ["cat 7002/nodes.conf"],
     Step::Command(Command::NoOp) => ["mkdir 7002"],
-    Step::Command(Command::Password(_)) => ["export REDISCLI_AUTH=secret"],
+    Step::Command(Command::Password(_)) => ["export REDISCLI_AUTH=hidden-1"],
     Step::Command(Command::PipedLogs(..)) => ["log 7001 7002 | grep Ready"],
     Step::Process(ProcessAction::Start, _) => ["start 7002"],
     Step::Process(ProcessAction::Stop, _) => ["stop 7002", "stop 7002 for 8000h"],

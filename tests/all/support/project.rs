@@ -1,5 +1,6 @@
 //! A temporary directory in which a test runs `sim` as a user would.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -40,6 +41,20 @@ impl Project {
     #[track_caller]
     pub fn read(&self, name: &str) -> String {
         fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    /// Returns the text of every file below a directory, by its path in the project.
+    pub fn files(&self, directory: &str) -> BTreeMap<String, String> {
+        let mut files = BTreeMap::new();
+        for entry in fs::read_dir(self.path(directory)).unwrap().map(Result::unwrap) {
+            let name = format!("{directory}/{}", entry.file_name().display());
+            if entry.path().is_dir() {
+                files.extend(self.files(&name));
+            } else {
+                files.insert(name.clone(), self.read(&name));
+            }
+        }
+        files
     }
 
     pub fn has(&self, name: &str) -> bool {

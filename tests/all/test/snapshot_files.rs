@@ -378,8 +378,11 @@ fn insta_update_selects_the_files_to_write() {
         ("allways", 2, ""),
     ] {
         let project = Project::with(&[
-            ("matching.toml", &(with_step("wait 1s") + "test.stable = true")),
-            ("snapshots/matching.snap", "---\nsource: matching.toml\n---\n# wait 1s\n"),
+            ("matching.toml", &(with_step("ping") + "test.stable = true")),
+            (
+                "snapshots/matching.snap",
+                "---\nsource: matching.toml\n---\n$ redis-cli -p 7000 ping\nPONG\n",
+            ),
             ("missing.toml", &scenario),
             ("outdated.toml", &scenario),
             ("snapshots/outdated.snap", "---\nsource: outdated.toml\n---\nformer\n"),

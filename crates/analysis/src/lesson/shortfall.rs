@@ -157,16 +157,6 @@ fn describe_workload(trace: &Trace<'_>, name: &str, goal: &WorkloadAssertion) ->
         Comparison::AtLeast => ("at least", wanted),
     };
 
-    // The picture may show lost keys all the same.
-    if goal.counter == Counter::Lost && bound == "at least" && workload.unknown > 0 {
-        return Some(format!(
-            "The clients found {} of the {} missing writes that you need, because they cannot read \
-             back the writes in slots that are not served",
-            count(workload.counter(Counter::Lost)),
-            count(wanted)
-        ));
-    }
-
     let found = match (goal.counter, workload.counter(goal.counter)) {
         (Counter::Lost, 0) => "No acknowledged write was lost".to_owned(),
         (Counter::Lost, 1) => "One acknowledged write was lost".to_owned(),

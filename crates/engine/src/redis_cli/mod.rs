@@ -34,6 +34,7 @@ pub use crate::redis_cli::processes::{
     TextSource, resolve,
 };
 pub use crate::redis_cli::session::is_simulated;
+pub use crate::redis_cli::uri::percent_decode;
 
 use options::{CliOptions, OptionError};
 use release::CliRelease;

@@ -37,7 +37,11 @@ pub(super) fn apply(options: &mut CliOptions, uri: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn percent_decode(text: &str) -> Result<String, String> {
+/// Decodes a part of a URI.
+///
+/// # Errors
+/// Returns redis-cli's message for an invalid encoding.
+pub fn percent_decode(text: &str) -> Result<String, String> {
     let mut decoded = Vec::new();
     let mut rest = text.as_bytes();
     while let Some((&byte, after)) = rest.split_first() {

@@ -55,7 +55,7 @@ impl AckLog {
         mut read: impl FnMut(&str) -> Option<u32>,
         explain: impl Fn(&str, Ack) -> Option<(Time, WriteLossCause)>,
     ) {
-        summary.without_copy = None;
+        summary.on_stopped_nodes = None;
 
         // A write is lost if it returned more than the key's final value.
         for (key, mut acks) in self.acknowledged {

@@ -41,6 +41,9 @@ pub enum WriteLossCause {
     },
     /// A process restarted, and the writes had not been saved to its disk.
     Restart(NodeNo),
+    /// A process ended before the writes were in a file or on another node, and no master has served
+    /// their slot since.
+    Exit(NodeNo),
     /// A node flushed all of its keys.
     Flush(NodeNo),
     /// No observed event explains the loss.
@@ -55,6 +58,7 @@ impl WriteLossCause {
             WriteLossCause::Failover { .. } => "failover",
             WriteLossCause::StaleMaster { .. } => "merge",
             WriteLossCause::Restart(_) => "restart",
+            WriteLossCause::Exit(_) => "exit",
             WriteLossCause::Flush(_) => "flush",
             WriteLossCause::Unknown(_) => "unseen",
         }

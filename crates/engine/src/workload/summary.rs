@@ -47,10 +47,10 @@ pub struct WorkloadSummary {
     pub acknowledged: u64,
     /// The number of acknowledged writes that are still present.
     pub kept: u64,
-    /// The number of acknowledged writes in slots that are not currently served.
+    /// The number of acknowledged writes in unserved slots that are not known to be lost.
     pub unknown: u64,
-    /// The unknown writes that no running node has. Real servers do not provide this.
-    pub without_copy: Option<u64>,
+    /// The unknown writes that only stopped nodes have. Real servers do not provide this.
+    pub on_stopped_nodes: Option<u64>,
     /// The number of rejected writes, keyed by error code.
     pub refused: BTreeMap<String, u64>,
     /// The number of writes for which `WAIT` returned too few replicas.
@@ -118,7 +118,7 @@ pub enum Counter {
     TooFewReplicas,
     /// Write attempts that got no reply.
     Unanswered,
-    /// Acknowledged writes in slots that are not currently served.
+    /// Acknowledged writes in unserved slots that are not known to be lost.
     Unknown,
     Reads,
     StaleReads,
@@ -174,7 +174,7 @@ impl WorkloadSummary {
             acknowledged: stats.acknowledged,
             kept: audit.kept,
             unknown: audit.unknown,
-            without_copy: Some(audit.without_copy),
+            on_stopped_nodes: Some(audit.on_stopped_nodes),
             refused: stats.refused.clone(),
             too_few_replicas: stats.too_few_replicas,
             unanswered: stats.unanswered,

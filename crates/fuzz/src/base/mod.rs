@@ -64,6 +64,8 @@ pub struct BaseScenario {
     pub(crate) procedure: Option<Arc<ProcedureDryRuns>>,
     /// The text to which the spans in `file` refer, if it is known.
     pub(crate) source: Option<Arc<Source>>,
+    /// The user's overrides that `file` includes.
+    pub(crate) overrides: Vec<String>,
     /// Whether `auto-wait` has added waits to the script. `file` has them as ordinary steps.
     pub(crate) has_automatic_waits: bool,
 }
@@ -105,6 +107,17 @@ impl BaseScenario {
     #[must_use]
     pub fn with_source(self, source: Source) -> BaseScenario {
         BaseScenario { source: Some(Arc::new(source)), ..self }
+    }
+
+    /// Records the overrides, which a command needs to load the same scenario again.
+    #[must_use]
+    pub fn with_overrides(self, overrides: Vec<String>) -> BaseScenario {
+        BaseScenario { overrides, ..self }
+    }
+
+    #[must_use]
+    pub fn overrides(&self) -> &[String] {
+        &self.overrides
     }
 
     #[must_use]

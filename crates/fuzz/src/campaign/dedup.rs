@@ -5,6 +5,7 @@ use rayon::prelude::*;
 use crate::campaign::stats::CampaignStats;
 use crate::campaign::{FailingCase, Finding, ShrinkCache, ShrinkProgress, selection};
 use crate::shrink::ShrunkCase;
+use crate::trial::active_case::with_active_case;
 use crate::trial::signature::Signature;
 use sim_core::Seed;
 use sim_runner::cancellation;
@@ -83,7 +84,10 @@ fn shrink_missing(
         let attempts: Vec<_> = batch[..admitted]
             .iter()
             .par_bridge()
-            .map(|&case| (case, shrink(Seed(case.1), &case.0)))
+            .map(|&case| {
+                let (signature, seed) = (&case.0, Seed(case.1));
+                (case, with_active_case(Some(seed), || shrink(seed, signature)))
+            })
             .collect();
 
         let mut is_complete = admitted == batch.len();

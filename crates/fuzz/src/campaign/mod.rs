@@ -40,6 +40,7 @@ use crate::faults::kind::FaultKindSet;
 use crate::generate::{self, TestCase};
 use crate::profile::Profile;
 use crate::shrink::ShrunkCase;
+use crate::trial::active_case::with_active_case;
 
 use crate::trial::harm::HarmMetric;
 use crate::trial::signature::Signature;
@@ -235,6 +236,10 @@ impl Campaign {
     /// # Errors
     /// Fails if the generated test case is invalid, which indicates a bug in the generator.
     pub fn run_one(&self, seed: Seed) -> Result<CampaignStats, Box<Rejected>> {
+        with_active_case(Some(seed), || self.run_and_judge(seed))
+    }
+
+    fn run_and_judge(&self, seed: Seed) -> Result<CampaignStats, Box<Rejected>> {
         let loaded = self
             .script_for(seed)
             .map_or_else(|| self.case(seed).plan(), |script| trial::load(&script));

@@ -6,6 +6,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use crate::BaseScenario;
 use crate::campaign::{Campaign, Finding};
@@ -14,6 +15,7 @@ use crate::driver::error::{
     CampaignError, CampaignResult, CampaignSetting, MergeConflict, write_error,
 };
 use crate::driver::format::{CampaignFile, VERSION};
+use crate::driver::lock::{DirectoryLock, LOCK_FILE};
 use crate::driver::migrate::{self, RetiredCases};
 use crate::driver::owned_files::{CHECKSUM_FILE, KeptFile, OwnedFiles, variant};
 use crate::driver::seeds::TriedSeeds;
@@ -23,6 +25,7 @@ use crate::profile::{GENERATOR_REVISION, Profile};
 use crate::report::replay::{self, FindingFiles};
 use crate::report::{ReplayCache, directory_name_in};
 use sim_core::SharedSort;
+use sim_scenario::{draft, without_passwords};
 
 const STATE_FILE: &str = "campaign.json";
 pub const PROFILE_FILE: &str = "profile.toml";
@@ -49,7 +52,34 @@ pub(super) enum FindingsUpdate {
 
 /// A campaign directory, as given by `--out`.
 #[derive(Debug)]
-pub struct CampaignDir(OwnedFiles);
+pub struct CampaignDir {
+    files: OwnedFiles,
+    /// `None` if the campaign is only read, or has been released.
+    lock: Option<DirectoryLock>,
+}
+
+/// A campaign directory that is only locked while it is written.
+#[derive(Debug)]
+pub struct ReleasedDir {
+    path: PathBuf,
+    /// The state file as this campaign has left it.
+    last_state: Mutex<Option<Vec<u8>>>,
+}
+
+impl ReleasedDir {
+    /// Calls `write` with the lock held. Fails if another search uses the directory, or has changed it.
+    pub fn while_locked<T>(&self, write: impl FnOnce() -> CampaignResult<T>) -> CampaignResult<T> {
+        let mut last_state = self.last_state.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = DirectoryLock::acquire(&self.path)?;
+        if fs::read(self.path.join(STATE_FILE)).ok() != *last_state {
+            return Err(CampaignError::Superseded(self.path.clone()));
+        }
+
+        let result = write();
+        *last_state = fs::read(self.path.join(STATE_FILE)).ok();
+        result
+    }
+}
 
 pub struct OpenedCampaign {
     pub dir: CampaignDir,
@@ -72,7 +102,8 @@ impl CampaignDir {
             return Ok(OpenedCampaign { dir, state: initial, archive: None });
         }
 
-        let dir = CampaignDir::at(path);
+        let lock = Some(DirectoryLock::acquire(path)?);
+        let dir = CampaignDir { files: OwnedFiles::at(path), lock };
         let stored = read_state(path)?;
         // An interrupted move has passed these checks, and may have replaced the settings since.
         let mut is_outdated = true;
@@ -94,9 +125,9 @@ impl CampaignDir {
         let state_text = stored.to_json().map_err(write_error(path))?;
         let (stored_campaign, mut state) = restore(path, stored)?;
         check_same_settings(path, stored_campaign, campaign)?;
-        if dir.0.predates_record(STATE_FILE) {
+        if dir.files.predates_record(STATE_FILE) {
             dir.claim_findings(campaign, state.clone())?;
-            dir.0.claim(STATE_FILE, state_text.as_bytes())?;
+            dir.files.claim(STATE_FILE, state_text.as_bytes())?;
         }
 
         // A resumed campaign may have a different path to the server, and a different last seed.
@@ -117,12 +148,14 @@ impl CampaignDir {
     /// Creates a campaign directory. Fails if `path` exists and is not empty.
     pub fn create(path: &Path, campaign: &Campaign) -> CampaignResult<CampaignDir> {
         fs::create_dir_all(path).map_err(write_error(path))?;
-        let mut entries = fs::read_dir(path).map_err(write_error(path))?;
-        if entries.next().is_some() {
-            return Err(CampaignError::NotEmpty(path.to_owned()));
+        // Leave no lock file in an unrelated directory.
+        if !path.join(LOCK_FILE).exists() {
+            check_empty(path)?;
         }
+        let lock = Some(DirectoryLock::acquire(path)?);
+        check_empty(path)?;
 
-        let dir = CampaignDir(OwnedFiles::create(path)?);
+        let dir = CampaignDir { files: OwnedFiles::create(path)?, lock };
         dir.write_settings(campaign)?;
         Ok(dir)
     }
@@ -130,29 +163,36 @@ impl CampaignDir {
     /// Returns the directory of an existing campaign, without reading or changing it.
     #[must_use]
     pub fn at(path: &Path) -> CampaignDir {
-        CampaignDir(OwnedFiles::at(path))
+        CampaignDir { files: OwnedFiles::at(path), lock: None }
+    }
+
+    /// Lets other searches use the directory. Later writes need [`ReleasedDir::while_locked`].
+    pub fn release(&mut self) -> ReleasedDir {
+        let last_state = Mutex::new(fs::read(self.path().join(STATE_FILE)).ok());
+        self.lock = None;
+        ReleasedDir { path: self.path().to_owned(), last_state }
     }
 
     fn write_settings(&self, campaign: &Campaign) -> CampaignResult<()> {
         match &campaign.base {
-            Some(base) => self.0.overwrite(BASE_SCENARIO_FILE, &replay::text(base.file()))?,
-            None => self.0.vacate(BASE_SCENARIO_FILE)?,
+            Some(base) => self.files.overwrite(BASE_SCENARIO_FILE, &replay::text(base.file()))?,
+            None => self.files.vacate(BASE_SCENARIO_FILE)?,
         }
-        self.0.overwrite(PROFILE_FILE, &campaign.profile.to_toml())
+        self.files.overwrite(PROFILE_FILE, &campaign.profile.to_toml())
     }
 
     /// Stores the user's text of the base scenario.
     pub fn write_input(&self, text: &str) -> CampaignResult<()> {
-        self.0.write(INPUT_FILE, text)
+        self.files.write(INPUT_FILE, text)
     }
 
     fn path(&self) -> &Path {
-        self.0.root()
+        self.files.root()
     }
 
     /// Returns the user's files that have been in the way so far.
     pub fn kept_files(&self) -> Vec<KeptFile> {
-        self.0.kept().clone()
+        self.files.kept().clone()
     }
 
     pub fn findings_path(&self) -> PathBuf {
@@ -168,30 +208,30 @@ impl CampaignDir {
     pub fn write_report(&self, name: &str, text: &str) -> CampaignResult<PathBuf> {
         // Scripts read the verdict from this path, and the report of an earlier release is most
         // likely unedited. It cannot be reproduced to prove that, so a copy is kept.
-        if self.0.predates_record(name) {
-            self.0.overwrite(name, text)?;
+        if self.files.predates_record(name) {
+            self.files.overwrite(name, text)?;
         } else {
-            self.0.write(name, text)?;
+            self.files.write(name, text)?;
         }
-        Ok(self.0.written_path(name))
+        Ok(self.files.written_path(name))
     }
 
     /// Appends a line to the comment header of a finding's scenario.
     pub fn annotate(&self, finding: &str, line: &str) -> CampaignResult<()> {
         let name = format!("{FINDINGS_DIR}/{finding}/scenario.toml");
-        let path = self.0.written_path(&name);
+        let path = self.files.written_path(&name);
         let text = fs::read_to_string(&path).map_err(write_error(&path))?;
 
         let comments = text.split_inclusive('\n').take_while(|line| line.starts_with('#'));
         let (header, body) = text.split_at(comments.map(str::len).sum());
-        self.0.write(&name, &[header, line, body].concat())
+        self.files.write(&name, &[header, line, body].concat())
     }
 
     pub(super) fn save(&self, state: &CampaignState) -> CampaignResult<()> {
         let text = CampaignFile::from(state)
             .to_json()
             .map_err(write_error(&self.path().join(STATE_FILE)))?;
-        self.0.overwrite(STATE_FILE, &text)
+        self.files.overwrite(STATE_FILE, &text)
     }
 
     /// Writes a subdirectory for each finding.
@@ -214,7 +254,7 @@ impl CampaignDir {
                 continue;
             }
             for (file, text) in finding_files(campaign, state, finding, replays) {
-                self.0.write(&format!("{FINDINGS_DIR}/{name}/{file}"), &text)?;
+                self.files.write(&format!("{FINDINGS_DIR}/{name}/{file}"), &text)?;
             }
         }
         Ok(())
@@ -225,7 +265,7 @@ impl CampaignDir {
         for entry in entries.flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
             if !names.contains(&name) {
-                self.0.remove_directory(&format!("{FINDINGS_DIR}/{name}"))?;
+                self.files.remove_directory(&format!("{FINDINGS_DIR}/{name}"))?;
             }
         }
         Ok(())
@@ -238,7 +278,7 @@ impl CampaignDir {
         for finding in &findings {
             let name = self.finding_name(finding, &findings);
             for (file, text) in finding_files(campaign, &state, finding, &replays) {
-                self.0.claim(&format!("{FINDINGS_DIR}/{name}/{file}"), text.as_bytes())?;
+                self.files.claim(&format!("{FINDINGS_DIR}/{name}/{file}"), text.as_bytes())?;
             }
         }
         Ok(())
@@ -290,7 +330,7 @@ impl CampaignDir {
             results.extend([name.to_owned(), variant(name, "new", 1)]);
         }
         // A file of this name that `sim` has not written may be the scenario that is being run.
-        if self.0.is_owned(INPUT_FILE) {
+        if self.files.is_owned(INPUT_FILE) {
             results.push(INPUT_FILE.to_owned());
         }
         for name in results {
@@ -304,11 +344,19 @@ impl CampaignDir {
         // The originals may be replaced now that the archive has them.
         for name in [STATE_FILE, PROFILE_FILE, BASE_SCENARIO_FILE] {
             if let Ok(copy) = fs::read(archive.join(name)) {
-                self.0.claim(name, &copy)?;
+                self.files.claim(name, &copy)?;
             }
         }
         Ok(archive)
     }
+}
+
+fn check_empty(path: &Path) -> CampaignResult<()> {
+    let entries = fs::read_dir(path).map_err(write_error(path))?;
+    if entries.flatten().any(|entry| entry.file_name() != LOCK_FILE) {
+        return Err(CampaignError::NotEmpty(path.to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns the name and the contents of each file in a finding's subdirectory.
@@ -334,7 +382,7 @@ fn finding_files(
 
 /// Returns the user's text of the base scenario, if the campaign in `path` has stored it.
 pub fn input(path: &Path) -> Option<String> {
-    fs::read_to_string(path.join(INPUT_FILE)).ok()
+    without_passwords(&fs::read_to_string(path.join(INPUT_FILE)).ok()?).ok()
 }
 
 /// Returns the stored text of an unshrunk test case. `id` is its argument of `--show`.
@@ -401,8 +449,10 @@ fn has_retired_cases(
 
 fn read_base_scenario(path: &Path) -> CampaignResult<Option<BaseScenario>> {
     let Ok(bytes) = fs::read(path.join(BASE_SCENARIO_FILE)) else { return Ok(None) };
-    let file =
-        sim_scenario::parse(BASE_SCENARIO_FILE, &bytes, &[]).map_err(CampaignError::Rejected)?;
+    // The scenario of an earlier release can have passwords.
+    let text = without_passwords(&draft::decode(&bytes)).map_err(CampaignError::Rejected)?;
+    let file = sim_scenario::parse(BASE_SCENARIO_FILE, text.as_bytes(), &[])
+        .map_err(CampaignError::Rejected)?;
     let base = BaseScenario::of(file).map_err(|error| not_resumable_error(path, error))?;
     Ok(Some(base))
 }

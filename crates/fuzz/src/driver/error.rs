@@ -22,6 +22,10 @@ pub enum CampaignError {
     Write { path: PathBuf, error: io::Error },
     #[error("cannot start a campaign in {0}: the directory is not empty")]
     NotEmpty(PathBuf),
+    #[error("another search is using {0}")]
+    InUse(PathBuf),
+    #[error("another search has changed the campaign in {0}")]
+    Superseded(PathBuf),
     /// The subdirectory for an earlier checker's results is taken.
     #[error("{0} contains another campaign")]
     ArchiveInUse(PathBuf),

@@ -9,6 +9,7 @@ use crate::campaign::impact::{ImpactExample, UnexplainedExample};
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{CampaignRun, UnfinishedWork};
 use crate::report::{lingering_outage_cause, loss_cause, outage_cause};
+use crate::trial::active_case::with_active_case;
 use crate::trial::impact::{ENDLESS, ImpactKind};
 use crate::trial::{self, PhaseProgress};
 use sim_core::{Seed, Span};
@@ -35,7 +36,8 @@ impl CampaignRun {
         let activity =
             observer.begin_activity(CampaignActivity::ShrinkingExamples(Arc::clone(&progress)));
         let find = |&(kind, seed): &(ImpactKind, Seed)| {
-            let example = self.explained_example(kind, seed, &token);
+            let example =
+                with_active_case(Some(seed), || self.explained_example(kind, seed, &token));
             progress.advance();
             // A cancelled run passes every check, so its example would depend on the time.
             Some((kind, example.filter(|_| !token.is_cancelled())?))

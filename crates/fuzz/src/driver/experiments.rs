@@ -13,6 +13,7 @@ use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{CampaignRun, UnfinishedWork};
 use crate::report;
 use crate::trial::PhaseProgress;
+use crate::trial::active_case::with_active_case;
 use sim_runner::cancellation;
 
 impl CampaignRun {
@@ -34,8 +35,9 @@ impl CampaignRun {
             if cancellation::is_cancelled() {
                 return None;
             }
-            let results =
-                ExperimentResults::gather(&finding.shrunk.file, &finding.signature, depth);
+            let results = with_active_case(Some(finding.seed), || {
+                ExperimentResults::gather(&finding.shrunk.file, &finding.signature, depth)
+            });
             progress.advance();
             discard_if_cancelled((finding.failing_case(), results)).ok()
         };

@@ -11,6 +11,7 @@
 //! | up to 4 | convergence ignores replication, and downtime ignores refused and held writes |
 //! | up to 5 | several checks have false alarms, and a finding has the harm of its whole run |
 //! | up to 7 | clients stop with the last fault, and promises are not counted |
+//! | up to 14 | the scenarios have the passwords that the user has spelled out |
 //!
 //! The format does not imply the generator, because releases up to 0.1.0 kept the generator of a
 //! campaign when they resumed it.

@@ -13,6 +13,7 @@ mod estimate;
 mod examples;
 mod experiments;
 mod format;
+mod lock;
 mod migrate;
 mod named_cases;
 mod observer;

@@ -85,6 +85,7 @@ impl BaseScenario {
             script: None,
             procedure: None,
             source: None,
+            overrides: Vec::new(),
             has_automatic_waits: false,
         };
         base.read_script();
@@ -265,6 +266,7 @@ impl BaseScenario {
             script: None,
             procedure: None,
             source: None,
+            overrides: Vec::new(),
             has_automatic_waits: false,
         }
     }

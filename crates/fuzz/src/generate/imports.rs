@@ -1,13 +1,11 @@
 //! Embeds the files that a base scenario refers to, so that its test cases run anywhere.
 
 use crate::trial;
-use sim_scenario::{
-    Directive, Directives, FileSource, Located, PasswordMask, ScenarioFile, draft, listing,
-};
+use sim_scenario::{Directive, Directives, FileSource, Located, ScenarioFile, draft, listing};
 
 /// Replaces the names of a listing and a redis.conf in `file` with their contents. Only the nodes
-/// and the modelled directives are embedded. Stand-ins replace the passwords of the redis.conf, even
-/// in steps, so that they do not end up in findings or links.
+/// and the modelled directives are embedded. The passwords of the redis.conf become stand-ins, so
+/// `file` must come from [`sim_scenario::hide_passwords`].
 ///
 /// Returns `None` if a file is missing or invalid.
 #[must_use]
@@ -45,11 +43,7 @@ fn embed_redis_conf(mut file: ScenarioFile, files: &dyn FileSource) -> Option<Sc
 
     // The directives of the `[[node]]` tables come last.
     let per_node: usize = file.node.iter().map(|node| node.value.config.0.len()).sum();
-    let mut shared = Directives(plan.directives[..plan.directives.len() - per_node].to_vec());
-
-    let mask = PasswordMask::of(&file, files);
-    mask.apply_to_directives(&mut shared);
-    mask.apply_to_scenario(&mut file);
+    let shared = Directives(plan.directives[..plan.directives.len() - per_node].to_vec());
     if shared.0.is_empty() {
         file.redis_conf = None;
         return Some(file);

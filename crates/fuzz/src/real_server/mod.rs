@@ -2,6 +2,7 @@
 
 mod findings;
 
+use crate::trial::active_case::with_active_case;
 pub(crate) use crate::trial::server_evidence::ServerEvidence;
 
 use std::collections::BTreeSet;
@@ -168,8 +169,10 @@ impl FuzzedServer {
         campaign: &Campaign,
         seeds: Vec<Seed>,
     ) -> Result<CampaignStats, Box<Rejected>> {
-        let case_stats =
-            seeds.into_par_iter().with_max_len(1).map(|seed| self.run_one(campaign, seed));
+        let case_stats = seeds
+            .into_par_iter()
+            .with_max_len(1)
+            .map(|seed| with_active_case(Some(seed), || self.run_one(campaign, seed)));
         case_stats.try_reduce(CampaignStats::default, |mut total, stats| {
             total.merge(&stats);
             Ok(total)

@@ -27,6 +27,7 @@ use crate::remedy::change::OperatorChange;
 use crate::remedy::counterexamples::Counterexample;
 use crate::trial;
 use crate::trial::PhaseProgress;
+use crate::trial::active_case::with_active_case;
 use crate::trial::experiment::PairedFailures;
 use sim_analysis::trace::Trace;
 use sim_core::{Seed, Span};
@@ -450,7 +451,13 @@ impl<'a> RemedySearch<'a> {
             done = batch.end;
             let results: Vec<_> = batch
                 .into_par_iter()
-                .map(|index| (index, self.run_case(remedy, schedules, index)))
+                .map(|index| {
+                    let seed = self.seed(schedules, index);
+                    (
+                        index,
+                        with_active_case(Some(seed), || self.run_case(remedy, schedules, index)),
+                    )
+                })
                 .collect();
             self.cases_run += results.len() as u64;
 

@@ -27,6 +27,13 @@ pub struct ReplayCommand {
 }
 
 impl ReplayCommand {
+    /// Returns the command that prints a test case, on one line.
+    #[must_use]
+    pub fn show(&self, seed: Seed) -> String {
+        let arguments = String::from_iter(self.fuzz_args.iter().map(|arg| shell::quote(arg) + " "));
+        format!("sim fuzz {arguments}--show {}", seed.0)
+    }
+
     /// Returns the command that replays a seed or a finding ID, in POSIX shell syntax. Lines that
     /// would be wider than `width` are continued with a backslash.
     pub(super) fn lines(&self, id: &str, width: usize) -> Vec<String> {

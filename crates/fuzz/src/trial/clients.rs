@@ -36,7 +36,7 @@ impl ClientImpact {
                 impact.longest_outage_ms = impact.longest_outage_ms.max(length);
             }
 
-            impact.lost_writes += workload.without_copy.unwrap_or(0);
+            impact.lost_writes += workload.on_stopped_nodes.unwrap_or(0);
             for loss in &workload.losses {
                 let event = workload.events[loss.event];
                 if event.at < start {

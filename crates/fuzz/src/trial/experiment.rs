@@ -11,6 +11,7 @@ use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use crate::trial;
+use crate::trial::active_case::{active_case, with_active_case};
 use crate::trial::change::with_seed;
 use crate::trial::signature::Signature;
 use crate::trial::statistics::fisher_p_value;
@@ -176,7 +177,9 @@ impl<'a> Experiment<'a> {
         changed: &Plan,
         seeds: u32,
     ) -> Option<PairedFailures> {
-        if (previous.seeds..seeds).into_par_iter().any(|index| self.fails(changed, index)) {
+        let case = active_case();
+        let fails = |index| with_active_case(case, || self.fails(changed, index));
+        if (previous.seeds..seeds).into_par_iter().any(fails) {
             return None;
         }
         let seeds = seeds.max(previous.seeds);
@@ -213,7 +216,8 @@ impl<'a> Experiment<'a> {
 }
 
 fn count(indices: Range<u32>, fails: impl Fn(u32) -> bool + Sync) -> u32 {
-    indices.into_par_iter().filter(|&index| fails(index)).count() as u32
+    let case = active_case();
+    indices.into_par_iter().filter(|&index| with_active_case(case, || fails(index))).count() as u32
 }
 
 #[cfg(test)]

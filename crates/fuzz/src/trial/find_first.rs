@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use crate::trial::active_case::{active_case, with_active_case};
+
 /// Returns the first `Some` that `check` produces, in item order. The result does not depend on the
 /// number of threads.
 ///
@@ -14,11 +16,12 @@ pub(crate) fn find_first<T: Sync, R: Send>(
     check: impl Fn(&T) -> Option<R> + Sync,
 ) -> Option<R> {
     let search = SharedSearch { next_index: AtomicUsize::new(0), matches: Mutex::default() };
+    let case = active_case();
     rayon::scope(|scope| {
         // The current thread is one of the workers.
         let workers = rayon::current_num_threads().min(items.len());
         for _ in 1..workers {
-            scope.spawn(|_| search.work(items, &check));
+            scope.spawn(|_| with_active_case(case, || search.work(items, &check)));
         }
         search.work(items, &check);
     });

@@ -1,5 +1,6 @@
 //! Runs a single test case under the invariant checker.
 
+pub mod active_case;
 pub(crate) mod change;
 pub(crate) mod checkpoint;
 mod clients;

@@ -12,6 +12,7 @@ use sim_runner::{
     Summary, cancellation,
 };
 use sim_scenario::Warning;
+use sim_scenario::diagnostic::Topic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Operation, ProcessAction, Step, StepKind};
 
@@ -74,7 +75,10 @@ pub fn broken_promises(plan: &Plan, mut run: impl FnMut(&Plan) -> Summary) -> BT
 
         let has_failed = |step: &PlannedStep| step.span == failure.span && is_promise(&step.step);
         let Some(index) = plan.steps.iter().position(has_failed) else { return broken };
-        broken.insert(Signature::of_promise(&plan.steps[index].text));
+        // A promise that cannot be decided is neither broken nor kept.
+        if failure.topic != Topic::Undecided {
+            broken.insert(Signature::of_promise(&plan.steps[index].text));
+        }
 
         // A line in a `repeat` block yields several steps, which all have to go.
         plan.steps.retain(|step| !has_failed(step));
@@ -101,7 +105,8 @@ pub(crate) fn find_failing_run(
         let finished = trial::run_until(&plan, options, &|_| false);
         let failed = failed_step(&plan, &finished.summary)?;
         if target.promise() == Some(&failed.text) {
-            return Some(finished);
+            let is_decided = finished.summary.failure.as_ref()?.topic != Topic::Undecided;
+            return is_decided.then_some(finished);
         }
         if !is_promise(&failed.step) {
             return None;

@@ -401,10 +401,10 @@ impl Node {
 
         match loading.purpose {
             LoadPurpose::Startup => {
-                let total_time = Span::micros(ctx.now.0 - loading.started.0) + last_part_time;
+                let elapsed_micros = (ctx.now + last_part_time).micros_since(loading.started);
                 let load_time = loading.dump.ballast.load_time();
                 report_task(ctx, DataTask::StartupLoad, TaskStage::Finished, load_time);
-                self.finish_startup_load(ctx, &loading.dump, total_time);
+                self.finish_startup_load(ctx, &loading.dump, elapsed_micros);
             }
             LoadPurpose::FullResync { link, position } => {
                 self.report_resync(ctx, TaskStage::Finished);

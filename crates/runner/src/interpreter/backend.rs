@@ -2,8 +2,8 @@
 
 use crate::halt::RunResult;
 use crate::interpreter::{
-    CliProgress, ClusterView, ProcessExit, QueryVerdict, RedirectLoop, ReplyTimeout, ScriptState,
-    StateAtFailure, WaitGoal,
+    CliProgress, ClusterView, LookAhead, ProcessExit, QueryVerdict, RedirectLoop, ReplyTimeout,
+    ScriptState, StateAtFailure, WaitGoal,
 };
 use crate::record::{RecordEvent, Sink};
 use sim_core::{Span, Time};
@@ -28,6 +28,8 @@ pub enum ScriptEvent<'a> {
     Completed(&'a PlannedStep),
     /// A step has ended, successfully or not.
     StepEnded,
+    /// The cluster has settled after a line, and is about to be listed.
+    Listing,
     /// A fault's `for` duration has expired. The backend must stop holding the messages that match
     /// these filters.
     FaultExpired(&'a [MessageFilter]),
@@ -214,6 +216,24 @@ pub trait Backend<'p> {
         _step_end: Time,
     ) -> Option<RunResult<QueryVerdict>> {
         None
+    }
+
+    /// Returns true if the output has the log of some node, as it is written.
+    fn follows_logs(&self) -> bool {
+        false
+    }
+    /// Returns true if the sink wants the listings of a script that has no output of its own.
+    fn sink_lists_cluster(&mut self) -> bool {
+        !self.follows_logs() && self.sink().is_some_and(|sink| sink.hooks().lists_cluster())
+    }
+    /// Returns true if those listings are read. If a node can notice that, it must not depend on the
+    /// sink.
+    fn reads_listings(&mut self) -> bool {
+        self.sink_lists_cluster()
+    }
+    /// Lets the cluster settle in a copy of the run, which has just executed the step at `index`.
+    fn look_ahead(&mut self, _index: usize) -> RunResult<Option<LookAhead>> {
+        Ok(None)
     }
 
     /// Returns the output of `redis-server --version`.

@@ -3,10 +3,11 @@
 use crate::halt::RunResult;
 use crate::interpreter::conditions::was_removed;
 use crate::interpreter::output_check::{OutputSource, StoredOutput};
-use crate::interpreter::{Backend, ScriptEvent};
+use crate::interpreter::{Backend, ClusterView, ScriptEvent};
 use crate::record::{Channel, CliStart, Job, RecordEvent};
 use sim_engine::redis_cli::ExitCode;
 use sim_engine::{NodeNo, ProcessStatus};
+use sim_scenario::plan::Plan;
 use sim_scenario::step::{CatFile, CliRunMode, Command, RedisCli};
 use sim_scenario::{Filter, FilterOutput, NodeFile, argv};
 
@@ -143,20 +144,10 @@ impl dyn Backend<'_> + '_ {
             cli.targets.as_ref().map_or_else(Vec::new, |target| self.target_nodes(target));
         // Even if no node is running, redis-cli runs once and reports the refused connection.
         if nodes.is_empty() {
-            nodes.push(named.or_else(|| self.first_running_node()).unwrap_or(NodeNo(0)));
+            let node = named.or_else(|| first_running_node(self.plan(), &*self.view()));
+            nodes.push(node.unwrap_or(NodeNo(0)));
         }
         Some(nodes.into_iter().map(|node| cli.connected_to(self.view().address(node))).collect())
-    }
-
-    /// Returns the first running node, preferring members that have not been removed.
-    fn first_running_node(&self) -> Option<NodeNo> {
-        let plan = self.plan();
-        let view = self.view();
-        let is_running = |node: &NodeNo| self.status(*node) == ProcessStatus::Running;
-
-        let mut members = plan.roster.members().filter(is_running);
-        let member = members.find(|&node| !was_removed(plan, &*view, node));
-        member.or_else(|| plan.roster.all().find(is_running))
     }
 
     /// Passes the exported password as options, which every backend supports. As in redis-cli, the
@@ -202,6 +193,15 @@ impl dyn Backend<'_> + '_ {
         let ended = run_pipeline(&document.filters, first);
         self.print(Channel::Stdout, &String::from_utf8_lossy(&ended.output))
     }
+}
+
+/// Returns the first running node, preferring members that have not been removed.
+pub(super) fn first_running_node(plan: &Plan, view: &dyn ClusterView) -> Option<NodeNo> {
+    let is_running = |node: &NodeNo| view.status(*node) == ProcessStatus::Running;
+
+    let mut members = plan.roster.members().filter(is_running);
+    let member = members.find(|&node| !was_removed(plan, view, node));
+    member.or_else(|| plan.roster.all().find(is_running))
 }
 
 /// Passes a program's output through a pipeline. The result has the exit code of the last filter.

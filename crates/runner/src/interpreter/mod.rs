@@ -8,6 +8,7 @@ mod active_faults;
 mod always;
 mod backend;
 mod client;
+mod cluster_listing;
 mod commands;
 mod conditions;
 mod containers;
@@ -49,6 +50,7 @@ use std::ops::Range;
 pub use crate::interpreter::always::ALWAYS_PERIOD;
 pub use crate::interpreter::backend::{Backend, ScriptEvent};
 pub use crate::interpreter::client::NoReply;
+pub use crate::interpreter::cluster_listing::{ClusterListing, ListingReplies, LookAhead};
 pub use crate::interpreter::commands::run_pipeline;
 pub use crate::interpreter::deadline::{CliProgress, STEP_TIMEOUT};
 pub use crate::interpreter::machines::MachineSteps;
@@ -91,11 +93,11 @@ use replay::FailedAssertions;
 use sim_core::{RngPurpose, Seed, SmallRngStream, Span, Time, Wall};
 use sim_engine::{FaultError, NEVER, NodeNo};
 use sim_scenario::ByteSpan;
-use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::diagnostic::{Diagnostic, Topic};
 use sim_scenario::durations::human_readable;
 use sim_scenario::plan::recording::is_recorded_session;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{Command, ProcessAction, Step, Supervisor};
+use sim_scenario::step::{Command, ProcessAction, Step, StepKind, Supervisor};
 use sim_scenario::template::BoundValue;
 use sim_scenario::units::is_supported_date;
 use timers::TimerQueue;
@@ -152,11 +154,18 @@ pub struct ScriptState {
     pub(crate) password: Option<String>,
     /// The state of a `wait until cluster settles` that has failed, from which a replay can go on.
     pub(crate) failed_settle_wait: Option<SettleDetector>,
+    /// The indices of the steps after which the cluster is listed, in ascending order.
+    listing_points: Vec<usize>,
     outcomes: Outcomes,
     warnings: Warnings,
 }
 
 impl ScriptState {
+    /// Returns true if the transcript lists the cluster after each line.
+    pub(crate) fn lists_cluster(&self) -> bool {
+        !self.listing_points.is_empty()
+    }
+
     /// Makes the lines that a `log` step prints visible to `expect output`.
     pub fn add_log_output(&mut self, lines: &[LogLine]) {
         if matches!(self.output_source, OutputSource::Missing) {
@@ -191,6 +200,7 @@ impl ScriptState {
             current_step: None,
             password: None,
             failed_settle_wait: None,
+            listing_points: Vec::new(),
             outcomes: Outcomes::default(),
             warnings: Warnings::default(),
         }
@@ -226,6 +236,7 @@ impl ScriptState {
             pods: self.pods.clone(),
             password: self.password.clone(),
             failed_settle_wait: None,
+            listing_points: Vec::new(),
             outcomes: Outcomes::default(),
             warnings: Warnings::default(),
             ..*self
@@ -249,7 +260,15 @@ impl ScriptState {
     /// Ends the run because the current expectation cannot be evaluated. Unlike an impossible step,
     /// it also fails a script that is not strict.
     pub(crate) fn fail_as_unverifiable(&self, reason: &str) -> RunResult {
-        self.fail_expectation("this expectation was not tested", reason.to_owned())
+        let failure = Diagnostic::new("this expectation was not tested", self.span.clone(), reason);
+        Err(Halt::Failed(Ending::Unexpected, failure.with_topic(Topic::Undecided)))
+    }
+
+    /// Ends the run because the current expectation depends on the outcome of an outage.
+    fn fail_as_undecided(&self, reason: String, hint: &str) -> RunResult {
+        let failure =
+            Diagnostic::new("this expectation cannot be decided", self.span.clone(), reason);
+        Err(Halt::Failed(Ending::Unexpected, failure.hint(hint).with_topic(Topic::Undecided)))
     }
 
     /// Fails the current step if a fault was rejected. Only faults that target a node can be
@@ -366,6 +385,9 @@ impl dyn Backend<'_> + '_ {
     pub(crate) fn begin_script(&mut self) {
         let plan = self.plan();
         self.supervise(plan.roster.has_pods.then_some(Supervisor::Kubelet));
+        if self.reads_listings() {
+            self.script_mut().listing_points = cluster_listing::points(plan);
+        }
         for workload in plan.workloads.iter().filter(|workload| workload.started) {
             self.start_workload(&workload.settings.name);
         }
@@ -401,9 +423,22 @@ impl dyn Backend<'_> + '_ {
         let outcome = self.end_interrupted_step(index, step, outcome);
         self.end_replayed_step(index, step);
         self.notify(ScriptEvent::StepEnded)?;
+        let outcome = self.fail_if_untested(step, outcome);
         self.skip_if_impossible(outcome, &step.text)?;
         self.report_step_progress(step, StepProgress::Finished);
-        Ok(())
+        self.list_cluster_after(index)
+    }
+
+    /// Fails an assertion that cannot be executed, which a script that is not strict would skip.
+    fn fail_if_untested(&self, step: &PlannedStep, outcome: RunResult) -> RunResult {
+        match outcome {
+            Err(Halt::Failed(Ending::Impossible, reason))
+                if !self.plan().strict && step.step.kind() == StepKind::Assertion =>
+            {
+                self.script().fail_as_unverifiable(&reason.label)
+            }
+            other => other,
+        }
     }
 
     fn report_step_progress(&mut self, step: &PlannedStep, progress: StepProgress) {

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use crate::interpreter::ListingReplies;
 use sim_core::{NodeId, NodeIx, Slot, Span};
 use sim_engine::{NodeNo, Paths, ProcessStatus};
 use sim_node::{Admission, Flags, PauseReason};
@@ -57,6 +58,10 @@ pub trait ClusterView {
     fn state_ok(&self, node: NodeNo) -> Option<bool>;
     /// Returns the text of a node's CLUSTER INFO.
     fn info(&self, node: NodeNo) -> Option<String>;
+    /// Returns a node's replies to CLUSTER INFO and CLUSTER NODES, for a transcript.
+    fn listing(&self, _node: NodeNo) -> Option<ListingReplies> {
+        None
+    }
     /// Returns a node's `currentEpoch`.
     fn current_epoch(&self, node: NodeNo) -> Option<u64> {
         info_field(&self.info(node)?, "cluster_current_epoch")?.parse().ok()

@@ -9,6 +9,7 @@ use sim_engine::{Counter, WorkloadSummary};
 use sim_scenario::WarningKind;
 use sim_scenario::condition::Comparison;
 use sim_scenario::durations::human_readable;
+use sim_scenario::plan::WorkloadPlan;
 use sim_scenario::step::{WorkloadAssertion, WorkloadOperand};
 use sim_scenario::units::plural;
 
@@ -60,72 +61,66 @@ impl dyn Backend<'_> + '_ {
             }
         };
         if !is_supported {
-            self.script_mut().warn(Some(PendingWarning {
-                kind: WarningKind::WeakCheck,
-                message: "this expectation was skipped",
-                label: "this counter is not available on real servers".to_owned(),
-                hint: format!("write `expect workload {name} lost …`, or set `test.model-only`"),
-            }));
+            // Only a comparison with the model has such a backend, and it lists the step as unchecked.
             let remark =
                 Some(record::StepDuration::skip_note("this backend cannot count this statistic"));
             let duration = record::StepDuration { time: Span::ZERO, already: remark };
             return self.emit(RecordEvent::Step(text.to_owned(), duration));
         }
-        let Some(mut summary) = self.workload_summary(name)? else {
+        let Some(summary) = self.workload_summary(name)? else {
             return self.script().fail_as_unverifiable("the workload has no results");
         };
-
-        let mut found = summary.counter(counter);
         let mut workloads = self.plan().workloads.iter();
-        if counter == Counter::Lost
-            && workloads.any(|workload| {
-                workload.settings.name == name && workload.counts_stopped_copies_as_lost
-            })
-            && let Some(gone) = summary.without_copy
-        {
-            // The other unknown writes are on a running replica.
-            found += gone;
-            summary.unknown = 0;
-        }
+        let workload = workloads.find(|workload| workload.settings.name == name);
+        let workload = workload.expect("a workload with results is part of the plan");
+
+        let found = CounterBounds::of(&summary, workload, counter);
         let (other, label) = match operand {
-            WorkloadOperand::Number(number) => (number, describe_counter(&summary, counter, found)),
+            WorkloadOperand::Number(number) => {
+                (CounterBounds::exactly(number), describe_counter(&summary, counter, found.least))
+            }
             WorkloadOperand::Counter(other_counter) => {
-                let other = summary.counter(other_counter);
-                (
-                    other,
-                    format!(
-                        "`{}` is {found}, `{}` is {other}",
-                        counter.name(),
-                        other_counter.name()
-                    ),
-                )
+                let other = CounterBounds::of(&summary, workload, other_counter);
+                let (name, other_name) = (counter.name(), other_counter.name());
+                (other, format!("`{name}` is {}, `{other_name}` is {}", found.least, other.least))
             }
         };
-        if comparison.holds(found, other) {
-            // A lower bound needs no further evidence.
-            let is_upper_bound = matches!(comparison, Comparison::Less | Comparison::AtMost);
-            if is_upper_bound && matches!(counter, Counter::LongestOutage | Counter::SlotSeconds) {
-                self.check_no_permanent_outage(&summary)?;
-            }
-            // A script with nothing but assertions is a list of promises for the fuzzer.
-            let has_actions = self.plan().steps.iter().any(|planned| !planned.step.is_assertion());
-            if has_actions && (is_upper_bound || found == 0) {
-                self.script_mut().warn(empty_sample_warning(&summary, counter));
-            }
-            return self.emit(RecordEvent::Met(text.to_owned()));
+        if !comparison.holds(found.least, other.least) {
+            return self.script().fail_expectation("this expectation is not met", label);
         }
-        self.script().fail_expectation("this expectation is not met", label)
+
+        // The comparison must also hold if either counter grows to its upper bound.
+        let is_upper_bound = matches!(comparison, Comparison::Less | Comparison::AtMost);
+        if is_upper_bound && is_downtime(counter) {
+            self.check_no_permanent_outage(&summary, workload)?;
+        }
+        if !comparison.holds(found.most, other.least) {
+            return self.fail_for_open_counter(&summary, counter);
+        }
+        if let WorkloadOperand::Counter(other_counter) = operand
+            && !comparison.holds(found.least, other.most)
+        {
+            return self.fail_for_open_counter(&summary, other_counter);
+        }
+
+        // A script with nothing but assertions is a list of promises for the fuzzer.
+        let has_actions = self.plan().steps.iter().any(|planned| !planned.step.is_assertion());
+        if has_actions && (is_upper_bound || found.least == 0) {
+            self.script_mut().warn(empty_sample_warning(&summary, counter));
+        }
+        self.emit(RecordEvent::Met(text.to_owned()))
     }
 
-    fn check_no_permanent_outage(&self, summary: &WorkloadSummary) -> RunResult {
-        let mut workloads = self.plan().workloads.iter();
-        let workload = workloads.find(|workload| workload.settings.name == summary.name);
-        let Some(limit) = workload.and_then(|workload| workload.permanent_outage_after) else {
+    fn check_no_permanent_outage(
+        &self,
+        summary: &WorkloadSummary,
+        workload: &WorkloadPlan,
+    ) -> RunResult {
+        let (Some(limit), Some(longest)) =
+            (workload.permanent_outage_after, longest_open_outage(summary))
+        else {
             return Ok(());
         };
-
-        let open = summary.outages.iter().filter(|outage| !outage.recovered);
-        let longest = open.map(|outage| outage.to.since(outage.from)).max().unwrap_or_default();
         if longest < limit {
             return Ok(());
         }
@@ -135,6 +130,84 @@ impl dyn Backend<'_> + '_ {
         );
         self.script().fail_expectation("this expectation is not met", label)
     }
+
+    /// Fails a comparison that holds so far, but depends on how far `counter` grows.
+    fn fail_for_open_counter(&self, summary: &WorkloadSummary, counter: Counter) -> RunResult {
+        if is_downtime(counter) {
+            let length = human_readable(longest_open_outage(summary).unwrap_or_default());
+            let reason = format!("an outage has lasted {length}, and no write has ended it");
+            let hint =
+                "keep the workload running until the cluster has recovered, and a little longer";
+            return self.script().fail_as_undecided(reason, hint);
+        }
+
+        let writes = plural(summary.unknown as usize, "acknowledged write");
+        let reason = format!("no master serves the slots of {writes}");
+        let hint = "put `wait until cluster recovers` before this step";
+        self.script().fail_as_undecided(reason, hint)
+    }
+}
+
+/// The values that a counter can reach without another command, once its outages have ended.
+#[derive(Debug, Clone, Copy)]
+struct CounterBounds {
+    least: u64,
+    most: u64,
+}
+
+impl CounterBounds {
+    fn exactly(value: u64) -> CounterBounds {
+        CounterBounds { least: value, most: value }
+    }
+
+    fn of(summary: &WorkloadSummary, workload: &WorkloadPlan, counter: Counter) -> CounterBounds {
+        let least = summary.counter(counter);
+        if is_downtime(counter) {
+            // With `endless-after`, the scenario states when an open outage exceeds a limit.
+            let is_open =
+                workload.permanent_outage_after.is_none() && longest_open_outage(summary).is_some();
+            return CounterBounds { least, most: if is_open { u64::MAX } else { least } };
+        }
+
+        // Without the stopped nodes, every other unknown write is on a running node.
+        if workload.counts_stopped_copies_as_lost
+            && let Some(gone) = summary.on_stopped_nodes
+        {
+            return CounterBounds::exactly(if counter == Counter::Lost {
+                least + gone
+            } else {
+                least
+            });
+        }
+
+        let most = match counter {
+            _ if summary.unknown == 0 => least,
+            // Any attempt that was not confirmed may have changed a key that cannot be read.
+            Counter::AppliedUnacked => least + summary.unanswered + summary.too_few_replicas,
+            _ if counter == Counter::Kept || is_loss(counter) => least + summary.unknown,
+            _ => least,
+        };
+        CounterBounds { least, most }
+    }
+}
+
+fn is_downtime(counter: Counter) -> bool {
+    matches!(counter, Counter::LongestOutage | Counter::SlotSeconds)
+}
+
+fn is_loss(counter: Counter) -> bool {
+    matches!(
+        counter,
+        Counter::Lost
+            | Counter::LostByFailover
+            | Counter::LostByStaleMaster
+            | Counter::LostUnexplained
+    )
+}
+
+fn longest_open_outage(summary: &WorkloadSummary) -> Option<Span> {
+    let open = summary.outages.iter().filter(|outage| !outage.recovered);
+    open.map(|outage| outage.to.since(outage.from)).max()
 }
 
 fn describe_counter(summary: &WorkloadSummary, counter: Counter, value: u64) -> String {
@@ -157,28 +230,9 @@ fn describe_counter(summary: &WorkloadSummary, counter: Counter, value: u64) -> 
 /// Returns a warning if a counter is low only because there was nothing to count.
 fn empty_sample_warning(summary: &WorkloadSummary, counter: Counter) -> Option<PendingWarning> {
     let name = &summary.name;
-    let counts_losses = matches!(
-        counter,
-        Counter::Lost
-            | Counter::LostByFailover
-            | Counter::LostByStaleMaster
-            | Counter::LostUnexplained
-    );
-    if counts_losses && summary.unknown > 0 {
-        return Some(PendingWarning {
-            kind: WarningKind::WeakCheck,
-            message: "this check leaves out the writes whose owner is down or loading",
-            label: format!("{} could not be checked", plural(summary.unknown as usize, "write")),
-            hint: format!(
-                "write `expect workload {name} kept = acknowledged`, or put `wait until cluster \
-                 recovers` before this step"
-            ),
-        });
-    }
-
     let counts_requests =
         matches!(counter, Counter::Writes | Counter::Acknowledged | Counter::Reads);
-    let needs_writes = counts_losses || counter == Counter::Kept || summary.reads == 0;
+    let needs_writes = is_loss(counter) || counter == Counter::Kept || summary.reads == 0;
     if counts_requests || !needs_writes || summary.acknowledged > 0 {
         return None;
     }

@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 use serde::Serialize;
 
-use crate::record::{Channel, Job, Record, RecordEvent, Sink, Summary};
+use crate::record::{Channel, Job, Record, RecordEvent, Sink, SinkHooks, Summary};
 use crate::report::stats::fingerprint;
 use crate::report::workload_json::{self, LostWriteJson, WorkloadRecord};
 use crate::report::{store_error, write_json_line};
@@ -176,6 +176,16 @@ impl<W: Write> Sink for JsonLines<'_, W> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         let result = self.print(record);
         store_error(result, &mut self.error)
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl<W> SinkHooks for JsonLines<'_, W> {
+    fn lists_cluster(&mut self) -> bool {
+        true
     }
 }
 

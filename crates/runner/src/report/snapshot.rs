@@ -298,6 +298,10 @@ impl Sink for PhraseFilter<'_> {
 }
 
 impl SinkHooks for PhraseFilter<'_> {
+    fn lists_cluster(&mut self) -> bool {
+        true
+    }
+
     fn identify_nodes(&mut self, id_of: &dyn Fn(NodeNo) -> Option<NodeId>) {
         self.sink.hooks().identify_nodes(id_of);
     }

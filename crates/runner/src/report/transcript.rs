@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 
 use anstyle::Style;
 
-use crate::record::{Job, LogLine, Record, RecordEvent, Sink, StepDuration};
+use crate::record::{Job, LogLine, Record, RecordEvent, Sink, SinkHooks, StepDuration};
 use crate::report::width::Width;
 use crate::report::{store_error, workload};
 use sim_core::text::LogDate;
@@ -226,6 +226,16 @@ impl<W: Write> Sink for Transcript<W> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         let result = self.print(record);
         store_error(result, &mut self.error)
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl<W> SinkHooks for Transcript<W> {
+    fn lists_cluster(&mut self) -> bool {
+        true
     }
 }
 

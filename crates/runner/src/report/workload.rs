@@ -122,6 +122,7 @@ fn describe_loss_event(event: &WriteLossEvent, nodes: &[String]) -> String {
             if has_dropped_data { "it dropped its data" } else { "it has not noticed yet" }
         ),
         WriteLossCause::Restart(node) => format!("the restart of {}", name(node)),
+        WriteLossCause::Exit(node) => format!("the exit of {}", name(node)),
         WriteLossCause::Flush(node) => format!("a flush of {}", name(node)),
         WriteLossCause::Unknown(node) => format!("{}, for an unknown reason", name(node)),
     };

@@ -102,6 +102,7 @@ fn cause_record(cause: WriteLossCause, plan: &Plan) -> LossCauseRecord {
             record.epoch = Some(epoch);
         }
         WriteLossCause::Restart(node)
+        | WriteLossCause::Exit(node)
         | WriteLossCause::Flush(node)
         | WriteLossCause::Unknown(node) => {
             record.node = Some(plan.name(node));

@@ -45,13 +45,19 @@ impl LiveSession<'_> {
     #[must_use]
     pub fn scenario(&self) -> Option<String> {
         let file = self.with_traffic(self.to_scenario_file(FailureReplay::Replay))?;
-        Some(with_revision(&text(&file)))
+        Some(self.export(&file))
     }
 
     /// Exports the steps so far, without the traffic of the clients.
     #[must_use]
     pub fn bare_scenario(&self) -> String {
-        with_revision(&text(&self.to_scenario_file(FailureReplay::Replay)))
+        self.export(&self.to_scenario_file(FailureReplay::Replay))
+    }
+
+    /// Returns the text of a file that replays the session. It has stand-ins for all passwords.
+    fn export(&self, file: &ScenarioFile) -> String {
+        let hidden = self.context.hide_passwords_in(&text(file));
+        with_revision(&hidden.expect("a step that has been executed has no obscure spelling"))
     }
 
     /// Builds a plan that replays the session so far, with `then` as an optional final step.

@@ -2,9 +2,11 @@
 
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::{
-    Backend, CliProgress, ClusterView, MachineSteps, ProcessExit, QueryVerdict, RedirectLoop,
-    ReplyTimeout, ScriptEvent, ScriptState, StateAtFailure, TerminalHost, Terminals, WaitGoal,
+    Backend, CliProgress, ClusterView, LookAhead, MachineSteps, ProcessExit, QueryVerdict,
+    RedirectLoop, ReplyTimeout, ScriptEvent, ScriptState, StateAtFailure, TerminalHost, Terminals,
+    WaitGoal,
 };
+use crate::options::LiveLogs;
 use crate::record::{RecordEvent, Sink};
 use crate::simulator::Runner;
 use crate::simulator::changes::ChangeDetector;
@@ -49,6 +51,7 @@ impl<'a> Backend<'a> for Runner<'a> {
             ScriptEvent::StepReached(index) => {
                 self.review_parking_at_step(index);
                 self.allow_early_exit(index);
+                self.watch_quick_return(index)?;
                 self.logs.borrow_mut().set_current_step(index);
                 self.update_log_subscription(self.script.timers.awaits_processes());
             }
@@ -66,6 +69,7 @@ impl<'a> Backend<'a> for Runner<'a> {
                     .review_differences(self.plan, self.simulation.world.known_differences());
                 self.check_limits()?;
             }
+            ScriptEvent::Listing => self.note_quick_return()?,
             ScriptEvent::FaultExpired(held) => self.end_hold(held)?,
         }
         Ok(())
@@ -81,6 +85,10 @@ impl<'a> Backend<'a> for Runner<'a> {
 
     fn sink(&mut self) -> Option<&mut dyn Sink> {
         Some(self.sink)
+    }
+
+    fn follows_logs(&self) -> bool {
+        self.options.live_logs != LiveLogs::None
     }
 
     fn tick(&mut self, end: Time) -> RunResult<bool> {
@@ -264,6 +272,10 @@ impl<'a> Backend<'a> for Runner<'a> {
         step_end: Time,
     ) -> Option<RunResult<QueryVerdict>> {
         self.query_copy(query, reply_timeout, step_end)
+    }
+
+    fn look_ahead(&mut self, index: usize) -> RunResult<Option<LookAhead>> {
+        self.look_ahead_after(index)
     }
 
     fn server_version(&self) -> String {

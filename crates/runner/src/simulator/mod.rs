@@ -9,6 +9,7 @@ mod faults;
 mod host_memory;
 pub(crate) mod invariants;
 mod logs;
+mod look_ahead;
 mod memory;
 mod notes;
 mod output;
@@ -36,6 +37,7 @@ use crate::setup;
 use early_exit::EarlyExitState;
 use faults::TrackedFaults;
 use logs::{LogStore, SharedLogStore};
+use look_ahead::QuickReturn;
 use notes::RecentChanges;
 use parking::ParkingPermit;
 use sim_core::{Span, Time};
@@ -70,6 +72,8 @@ pub(super) struct Runner<'a> {
     faults: TrackedFaults,
     recent_changes: RecentChanges,
     listings: ListingReview,
+    quick_return: Option<QuickReturn>,
+    has_watched_return: bool,
     /// The invariant checker, if checking is enabled.
     checker: Option<Rc<RefCell<InvariantChecker>>>,
     failure_log: Option<Rc<RefCell<TransientFailureLog>>>,
@@ -185,6 +189,8 @@ impl<'a> Runner<'a> {
             faults: TrackedFaults::default(),
             recent_changes: RecentChanges::default(),
             listings: ListingReview::default(),
+            quick_return: None,
+            has_watched_return: false,
             checker: None,
             failure_log: None,
             parking: ParkingPermit::default(),

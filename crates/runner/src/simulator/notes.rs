@@ -232,7 +232,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn emit_note(&mut self, note: &str) -> RunResult {
+    pub(super) fn emit_note(&mut self, note: &str) -> RunResult {
         self.emit(RecordEvent::Note(format!("note: {note}.")))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use crate::interpreter::{ClusterView, KeyValue, PeerEntry};
+use crate::interpreter::{ClusterView, KeyValue, ListingReplies, PeerEntry};
 use sim_core::{NodeId, NodeIx, Slot, Span};
 use sim_engine::{NodeNo, Paths, ProcessStatus, World};
 use sim_node::clients::command::{
@@ -130,6 +130,11 @@ impl ClusterView for WorldView<'_> {
 
     fn info(&self, node: NodeNo) -> Option<String> {
         Some(self.bus(node)?.info_text())
+    }
+
+    fn listing(&self, node: NodeNo) -> Option<ListingReplies> {
+        let nodes = self.bus(node)?.nodes_text(self.0.ids());
+        Some(ListingReplies { info: self.0.node(node)?.cluster_info_text(), nodes })
     }
 
     fn current_epoch(&self, node: NodeNo) -> Option<u64> {

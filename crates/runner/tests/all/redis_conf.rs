@@ -37,7 +37,7 @@ fn redis_conf_loads_unmodified() {
     assert!(config.appendonly && config.port == 7_000);
     assert_eq!((config.node_timeout.0, config.save.len()), (3_000, 2));
     let note = "redis.conf: not modelled: tls-port, latency-tracking, rename-command";
-    assert_eq!(config.get("requirepass").as_deref(), Some("secret"));
+    assert_eq!(config.get("requirepass").as_deref(), Some("hidden-1"));
     assert_eq!(notes, [note]);
     assert_eq!(configured("save \"\"\n").unwrap().0.save, []);
 }

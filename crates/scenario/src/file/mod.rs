@@ -85,17 +85,15 @@ impl ScenarioFile {
     /// Fails if a directive appears twice, which TOML cannot represent.
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
         /// The end of the serialised file when the script has no steps.
-        const NO_STEPS: &str = "[]\n";
-        let ScriptTable { auto_wait, strict, .. } = &self.script.value;
-        let script = Located::new(ScriptTable {
-            auto_wait: auto_wait.clone(),
-            strict: strict.clone(),
-            ..ScriptTable::default()
-        });
-        let above = ScenarioFile { script, ..self.clone() };
-        let mut text = toml::to_string(&above)?;
-        text.truncate(text.len() - NO_STEPS.len());
-        script::write(&self.script.value.steps, 0, &mut text);
+        const NO_STEPS: &str = "\nsteps = []\n";
+
+        // Serde writes every key. Only the steps, which come last, get a layout of their own.
+        let mut settings = self.clone();
+        let steps = std::mem::take(&mut settings.script.value.steps);
+        let mut text = toml::to_string(&settings)?;
+        assert!(text.ends_with(NO_STEPS), "`script.steps` must be the last key of a scenario");
+        text.truncate(text.len() - "[]\n".len());
+        script::write(&steps, 0, &mut text);
         text.push('\n');
         Ok(text)
     }

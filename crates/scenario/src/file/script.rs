@@ -134,9 +134,9 @@ pub(super) fn write(steps: &[Located<ScriptStep>], depth: usize, text: &mut Stri
             ScriptStep::Line(line) => {
                 text.push_str(&toml::Value::String(line.clone()).to_string());
             }
-            ScriptStep::Repeat(table) => {
-                text.push_str(&format!("{{ repeat = {}, steps = ", table.repeat.value));
-                write(&table.steps, depth + 1, text);
+            ScriptStep::Repeat(RepeatTable { repeat, steps }) => {
+                text.push_str(&format!("{{ repeat = {}, steps = ", repeat.value));
+                write(steps, depth + 1, text);
                 text.push_str(" }");
             }
         }

@@ -1,9 +1,11 @@
 //! Round-trip tests for serialising and parsing scenario files.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use proptest::prelude::*;
 use proptest::sample::select;
+use serde_json::Value;
 
 use super::*;
 use crate::parse;
@@ -21,20 +23,35 @@ fn round_trip(name: &str, bytes: &[u8]) -> String {
     text
 }
 
+/// Adds the names of all keys below a value. `tables` picks the tables whose keys count.
+fn add_keys(value: &Value, tables: fn(&Value) -> &Value, keys: &mut BTreeSet<String>) {
+    keys.extend(tables(value).as_object().into_iter().flat_map(|table| table.keys().cloned()));
+    let fields = value.as_object().into_iter().flat_map(|table| table.values());
+    for child in fields.chain(value.as_array().into_iter().flatten()) {
+        add_keys(child, tables, keys);
+    }
+}
+
 #[test]
-fn shipped_scenarios_round_trip() {
+fn every_key_of_the_schema_round_trips_in_some_scenario() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let directories = ["scenarios", "scenarios/redis-suite"].map(|dir| root.join(dir));
-    let files = directories.iter().flat_map(|dir| dir.read_dir().unwrap());
+    let directories =
+        ["scenarios", "scenarios/redis-suite", "teaching/lessons", "crates/scenario/tests/data"];
+    let files = directories.iter().flat_map(|dir| root.join(dir).read_dir().unwrap());
     let paths = files.map(|file| file.unwrap().path());
     let paths = paths.filter(|path| path.extension().is_some_and(|extension| extension == "toml"));
-    let mut count = 0;
-    for path in paths {
-        let (name, bytes) = (path.display().to_string(), std::fs::read(&path).unwrap());
-        round_trip(&name, &bytes);
-        count += 1;
+
+    let mut written = BTreeSet::new();
+    for path in paths.filter(|path| !path.ends_with("words.toml")) {
+        let text = round_trip(&path.display().to_string(), &std::fs::read(&path).unwrap());
+        add_keys(&toml::from_str(&text).unwrap(), |table| table, &mut written);
     }
-    assert!(count > 50, "{count}");
+
+    let mut known = BTreeSet::new();
+    add_keys(schemars::schema_for!(ScenarioFile).as_value(), |it| &it["properties"], &mut known);
+    assert!(known.len() > 80, "{known:?}");
+    let untested = Vec::from_iter(known.difference(&written));
+    assert!(untested.is_empty(), "add these to tests/data/rare_keys.toml: {untested:?}");
 }
 
 #[test]

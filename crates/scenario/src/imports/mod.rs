@@ -5,16 +5,15 @@
 //! may be untrusted, so the number and size of the files are limited, and messages never quote a
 //! file outside the scenario's directory.
 
-mod password_mask;
 mod redis_conf;
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::ScenarioFile;
 use crate::listing;
 use crate::located::Located;
+use crate::passwords::{self, StandIns};
 use crate::source::{ByteSpan, Source};
 use crate::text;
-pub use password_mask::PasswordMask;
 use sim_core::Version;
 
 /// The maximum number of files and directories that a scenario may read. Without a limit, a few
@@ -50,10 +49,11 @@ impl FileSource for Files<'_> {
 }
 
 /// The treatment of the passwords and users in a redis.conf.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(super) enum CredentialUse {
-    Apply,
-    /// The caller checks them itself, and its steps do not authenticate.
+    /// They take effect. A file's passwords are added to these stand-ins, and are replaced by them.
+    Apply(StandIns),
+    /// They have no effect, because the steps and clients do not authenticate.
     Skip,
 }
 
@@ -61,8 +61,6 @@ pub(super) enum CredentialUse {
 pub(super) struct Imports<'a> {
     files: &'a dyn FileSource,
     credentials: CredentialUse,
-    /// The passwords in the files that have been read.
-    passwords: PasswordMask,
     /// The span of each file's text in the source.
     texts: Vec<ByteSpan>,
     reads: usize,
@@ -97,13 +95,40 @@ impl<'a> Imports<'a> {
         Imports {
             files,
             credentials,
-            passwords: PasswordMask::default(),
             texts: Vec::new(),
             reads: 0,
             bytes: 0,
             external_files: Vec::new(),
             unrecognised: Vec::new(),
         }
+    }
+
+    /// Creates the reader for a generated scenario, which can only have inline text.
+    pub(super) fn without_files() -> Imports<'static> {
+        Imports::new(&crate::NO_FILES, CredentialUse::Apply(StandIns::default()))
+    }
+
+    pub(super) fn into_stand_ins(self) -> StandIns {
+        match self.credentials {
+            CredentialUse::Apply(stand_ins) => stand_ins,
+            CredentialUse::Skip => StandIns::default(),
+        }
+    }
+
+    fn skips_credentials(&self) -> bool {
+        matches!(self.credentials, CredentialUse::Skip)
+    }
+
+    /// Returns the text of a file with stand-ins for its passwords.
+    fn replace_passwords(&mut self, text: String) -> String {
+        let mut unused = StandIns::default();
+        let stand_ins = match &mut self.credentials {
+            CredentialUse::Apply(stand_ins) => stand_ins,
+            CredentialUse::Skip => &mut unused,
+        };
+        let credentials = passwords::in_redis_conf(&text);
+        stand_ins.add_imported(&credentials);
+        passwords::rewrite(&text, &credentials, stand_ins).unwrap_or(text)
     }
 
     /// Replaces the file names in `file` with the contents of the files. Returns notes about
@@ -208,6 +233,7 @@ impl<'a> Imports<'a> {
             return Err(Diagnostic::new(message, reference.clone(), label).maybe_hint(hint));
         }
 
+        let text = self.replace_passwords(text);
         let start = source.add(name, text.clone());
         let span = start..start + text.len();
         self.texts.push(span.clone());

@@ -61,7 +61,7 @@ pub(crate) fn program_name(word: &str) -> &str {
     if is_program(name) { name } else { word }
 }
 
-pub(super) fn is_redis_cli(word: &str) -> bool {
+pub(crate) fn is_redis_cli(word: &str) -> bool {
     matches!(program_name(word), "redis-cli" | "valkey-cli")
 }
 
@@ -69,7 +69,7 @@ pub(super) fn is_trib(word: &str) -> bool {
     matches!(word.rsplit('/').next(), Some("redis-trib" | "redis-trib.rb"))
 }
 
-pub(super) fn is_shell(word: &str) -> bool {
+pub(crate) fn is_shell(word: &str) -> bool {
     matches!(word.rsplit('/').next(), Some("sh" | "bash" | "ash"))
 }
 

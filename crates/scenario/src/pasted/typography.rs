@@ -112,7 +112,7 @@ pub(crate) fn with_hyphens(word: &str) -> String {
 }
 
 /// Restores the hyphens of a redis-cli option. Word processors turn `--cluster` into `—cluster`.
-pub(super) fn plain_option(word: &str) -> String {
+pub(crate) fn plain_option(word: &str) -> String {
     let name = word.trim_start_matches(|c| c == '-' || is_dash(c));
     let dashes = &word[..word.len() - name.len()];
     if dashes.is_empty() {

@@ -19,8 +19,9 @@ pub const TIME_MAX: Time = Time(header::LIMIT_MAX.0);
 pub fn parse(plan: &mut Plan, lines: &[&str]) -> Result<Vec<PlannedStep>, Vec<Diagnostic>> {
     let mut table = ScriptTable::default();
     for &line in lines {
-        let span = plan.source.add_line("step", line);
-        table.steps.push(Located { span, value: ScriptStep::Line(line.to_owned()) });
+        let line = plan.stand_ins.put_in_step(line, &plan.roster);
+        let span = plan.source.add_line("step", &line);
+        table.steps.push(Located { span, value: ScriptStep::Line(line) });
     }
 
     let mut reader = ValueReader::new(&plan.source);

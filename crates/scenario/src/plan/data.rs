@@ -16,6 +16,9 @@ use sim_store::keys::{Ballast, Keyspace};
 /// that its commands and partitions cause.
 const SPARE_RESTARTS: u64 = 2;
 
+/// Even an empty server uses more bytes than this, so a smaller number is not a `used_memory`.
+const UNITLESS_SIZE_MIN: u64 = 500_000;
+
 /// The data of a shard.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ShardData {
@@ -119,7 +122,6 @@ pub(super) fn assign(
 
 /// Parses a table. A missing or invalid value is replaced by that of `base`.
 fn read(table: &DataTable, base: ShardData, reader: &mut ValueReader<'_>) -> ShardData {
-    let size = |text: &str| in_range(units::bytes(text)?, 0, Ballast::BYTES_MAX);
     let speed = |text: &str| in_range(units::bytes_per_second(text)?, SPEED_MIN, SPEED_MAX);
     let rate = |text: &str| in_range(units::bytes_per_second(text)?, 0, SPEED_MAX).map(Some);
     let text = |key: &Option<Located<ByteAmount>>| key.as_ref().map(Located::text);
@@ -132,6 +134,16 @@ fn read(table: &DataTable, base: ShardData, reader: &mut ValueReader<'_>) -> Sha
     };
     let writes = reader.parse_or("a rate", text(&table.writes).as_ref(), base.writes, rate);
     ShardData { ballast, writes }
+}
+
+fn size(text: &str) -> Result<u64, InvalidValue> {
+    let bytes = units::bytes(text)?;
+    let has_unit = text.contains(char::is_alphabetic);
+    if !has_unit && bytes < UNITLESS_SIZE_MIN && text.contains(|c| matches!(c, '1'..='9')) {
+        let hint = format!("write `\"{text}gb\"` or `\"{text}mb\"`");
+        return Err(InvalidValue { problem: "the unit is missing".to_owned(), hint: Some(hint) });
+    }
+    in_range(bytes, 0, Ballast::BYTES_MAX)
 }
 
 fn in_range(bytes: u64, min: u64, max: u64) -> Result<u64, InvalidValue> {

@@ -54,6 +54,7 @@ use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::{Directive, NodesConfValue, ScenarioFile};
 use crate::located::Located;
 use crate::node_directory::NodeDirectory;
+use crate::passwords::StandIns;
 use crate::source::{ByteSpan, Source};
 use crate::step::{self, Command, ContainerRules, Step, Supervisor};
 use crate::units::InvalidValue;
@@ -137,6 +138,9 @@ pub struct Plan {
     /// The warnings from parsing, which cannot be derived from the steps.
     #[doc(hidden)]
     pub parse_warnings: Vec<Warning>,
+    /// The stand-ins that the loader has given to passwords.
+    #[doc(hidden)]
+    pub stand_ins: StandIns,
 }
 
 /// The global settings of a scenario.
@@ -455,6 +459,7 @@ fn assemble(
         ignores_non_members: false,
         approximations: Vec::new(),
         parse_warnings: Vec::new(),
+        stand_ins: StandIns::default(),
     };
 
     if file.limit.is_none() {

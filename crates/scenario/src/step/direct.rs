@@ -121,12 +121,20 @@ impl RedisCli {
     pub fn connected_to(&self, address: SocketAddr) -> RedisCli {
         let (options, command) = self.words.split_at(self.words.len() - self.command().len());
         let mut words = options.to_vec();
-        if address.ip() != DEFAULT_IP {
-            words.extend(["-h".to_owned(), address.ip().to_string()]);
-        }
-        words.extend(["-p".to_owned(), address.port().to_string()]);
+        words.extend(address_options(address));
         let line = format!("redis-cli {} {}", words.join(" "), self.command_text());
         words.extend_from_slice(command);
         RedisCli { line, words, mode: CliRunMode::Foreground, targets: None, ..self.clone() }
     }
+}
+
+/// Returns the options with which redis-cli connects to `address`.
+#[must_use]
+pub fn address_options(address: SocketAddr) -> Vec<String> {
+    let mut options = Vec::new();
+    if address.ip() != DEFAULT_IP {
+        options.extend(["-h".to_owned(), address.ip().to_string()]);
+    }
+    options.extend(["-p".to_owned(), address.port().to_string()]);
+    options
 }

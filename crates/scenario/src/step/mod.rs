@@ -64,6 +64,7 @@ pub use crate::step::ambiguous::{AmbiguousWrite, reparse};
 pub use crate::step::build::TimedStep;
 pub use crate::step::command::{CatFile, CliRunMode, Command, InputLine, RedisCli};
 pub use crate::step::count::NodeCount;
+pub use crate::step::direct::address_options;
 pub use crate::step::hosts::NamedHosts;
 pub use crate::step::kind::{Operation, StepKind};
 pub use crate::step::name::{LetValue, Selector, ShardRole, slot_or_key};

@@ -1,5 +1,6 @@
 //! The text of a step with its source positions, and shell-style word splitting.
 
+use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::CharIndices;
 
@@ -72,7 +73,7 @@ impl Word {
 
 /// The rules for backslashes inside double quotes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Escapes {
+pub(crate) enum Escapes {
     /// redis-cli rules: `\n` is a newline.
     RedisCli,
     /// POSIX shell rules: a backslash only escapes special characters.
@@ -83,7 +84,7 @@ enum Escapes {
 
 impl Escapes {
     /// Returns the character that a backslash and `next` stand for, or `None` if both are literal.
-    fn unescape(self, next: char) -> Option<char> {
+    pub(crate) fn unescape(self, next: char) -> Option<char> {
         match next {
             '$' | '`' | '"' | '\\' => Some(next),
             _ if self == Escapes::Shell => None,
@@ -153,6 +154,11 @@ impl Line {
         let start = self.offsets[range.start];
         let end = self.offsets[range.end];
         if start >= end && !range.is_empty() { self.span.clone() } else { start..end }
+    }
+
+    /// Returns the source offset of a byte of the text.
+    pub(crate) fn source_offset(&self, index: usize) -> usize {
+        self.offsets[index]
     }
 
     /// Returns the source span of the whole text.
@@ -365,19 +371,58 @@ enum StringKind {
     Literal,
 }
 
-fn quoted_offsets(text: &str, raw: &str, start: usize) -> Option<Vec<usize>> {
+/// Returns the kind of a TOML string and the text after its opening quotes.
+fn string_body(raw: &str) -> Option<(StringKind, &str)> {
     let quote = ["\"\"\"", "'''", "\"", "'"].into_iter().find(|quote| raw.starts_with(quote))?;
     let kind = if quote.starts_with('"') { StringKind::Basic } else { StringKind::Literal };
 
     // TOML drops a line break that directly follows the opening quotes.
     let body = &raw[quote.len()..];
-    let body = body.strip_prefix("\r\n").or_else(|| body.strip_prefix('\n')).unwrap_or(body);
+    Some((kind, body.strip_prefix("\r\n").or_else(|| body.strip_prefix('\n')).unwrap_or(body)))
+}
+
+fn quoted_offsets(text: &str, raw: &str, start: usize) -> Option<Vec<usize>> {
+    let (kind, body) = string_body(raw)?;
     align(text, body, start + raw.len() - body.len(), kind)
+}
+
+/// Returns the spelling of each range of a TOML string's `text`, without the memory that a [`Line`]
+/// needs for each byte. `raw` is the whole string, which is at the offset `start` of the source.
+pub(crate) fn source_ranges(
+    text: &str,
+    raw: &str,
+    start: usize,
+    ranges: &[ByteSpan],
+) -> Option<Vec<ByteSpan>> {
+    let (kind, body) = string_body(raw)?;
+    let mut starts = BTreeMap::from_iter(ranges.iter().map(|range| (range.start, 0)));
+    let mut ends = BTreeMap::from_iter(ranges.iter().map(|range| (range.end, 0)));
+    visit_spellings(text, body, start + raw.len() - body.len(), kind, |character, spelling| {
+        starts.entry(character.start).and_modify(|offset| *offset = spelling.start);
+        ends.entry(character.end).and_modify(|offset| *offset = spelling.end);
+    })?;
+    Some(ranges.iter().map(|range| starts[&range.start]..ends[&range.end]).collect())
 }
 
 /// Returns the offset of each byte of `text`, and of its end, if `raw` starts with its spelling.
 fn align(text: &str, raw: &str, start: usize, kind: StringKind) -> Option<Vec<usize>> {
     let mut offsets = Vec::with_capacity(text.len() + 1);
+    let end = visit_spellings(text, raw, start, kind, |character, spelling| {
+        offsets.resize(character.end, spelling.start);
+    })?;
+    offsets.push(end);
+    Some(offsets)
+}
+
+/// Calls `visit` with the range of each character in `text` and in the source. Returns the source
+/// offset of the end, or `None` unless `raw` starts with the spelling of `text`.
+fn visit_spellings(
+    text: &str,
+    raw: &str,
+    start: usize,
+    kind: StringKind,
+    mut visit: impl FnMut(ByteSpan, ByteSpan),
+) -> Option<usize> {
     let mut rest = raw;
     for (index, c) in text.char_indices() {
         let is_joined = after_continuation(&text[index..], "\\").is_none();
@@ -388,12 +433,11 @@ fn align(text: &str, raw: &str, start: usize, kind: StringKind) -> Option<Vec<us
             _ if rest.starts_with(c) => c.len_utf8(),
             _ => return None,
         };
-        offsets.extend(std::iter::repeat_n(start + raw.len() - rest.len(), c.len_utf8()));
+        let offset = start + raw.len() - rest.len();
+        visit(index..index + c.len_utf8(), offset..offset + raw_length);
         rest = rest.get(raw_length..)?;
     }
-
-    offsets.push(start + raw.len() - rest.len());
-    Some(offsets)
+    Some(start + raw.len() - rest.len())
 }
 
 /// Skips the leading line continuations of `raw` that the step's text lacks. These are TOML's own,

@@ -11,7 +11,7 @@ pub(crate) use ranges::expand;
 pub(crate) use ranges::{RangeBudget, numbers_in};
 
 pub(crate) use groups::port_range;
-pub(crate) use line::raw_words;
+pub(crate) use line::{Escapes, raw_words, source_ranges};
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::node_directory::{NodeDirectory, NodeLookupError};

@@ -11,7 +11,7 @@ use sim_core::{Args, Ids, NodeId, NodeIx, Reply, Slot, Span, args};
 use sim_engine::{NodeNo, Paths, ProcessStatus};
 use sim_node::config::{Config, Mode};
 use sim_node::{Access, Admission, DownReason, PauseReason, UnavailableCause};
-use sim_runner::interpreter::{ClusterView, KeyValue, PeerEntry, info_field};
+use sim_runner::interpreter::{ClusterView, KeyValue, ListingReplies, PeerEntry, info_field};
 use sim_scenario::NodeFile;
 use sim_scenario::listing::NodeLine;
 
@@ -243,6 +243,12 @@ impl ClusterView for RealView<'_> {
 
     fn info(&self, node: NodeNo) -> Option<String> {
         Some(self.snapshot(node)?.info.clone())
+    }
+
+    fn listing(&self, node: NodeNo) -> Option<ListingReplies> {
+        let commands = [args(["CLUSTER", "INFO"]), args(["CLUSTER", "NODES"])];
+        let [info, nodes] = &self.source.call(node, &commands)?[..] else { return None };
+        Some(ListingReplies { info: info.text()?.to_owned(), nodes: nodes.text()?.to_owned() })
     }
 
     fn known_nodes(&self, node: NodeNo) -> Option<usize> {

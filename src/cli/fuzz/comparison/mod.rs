@@ -52,7 +52,8 @@ pub(super) fn run(
     }
 
     let mut run = ComparisonRun::start(&builds, jobs::pool(&args.jobs)?, limit, signals.token());
-    let mut output = ComparisonOutput::open(args, &builds, [new_path, baseline_path], out)?;
+    let mut output =
+        ComparisonOutput::open(args, &campaign, &builds, [new_path, baseline_path], out)?;
 
     let total = plural(suite.cases.len(), "scenario");
     let progress = Progress::start_logged(move |done| format!("{done} of {total}"));

@@ -17,8 +17,8 @@ use sim_fuzz::driver::directory::TEXT_REPORT;
 use sim_fuzz::report::comparison::{ComparisonReport, describe_case, describe_verdict};
 use sim_fuzz::report::{ReplayCommand, replay};
 use sim_fuzz::{
-    BuildPair, CaseClass, CaseId, CaseRecord, CaseStatus, ComparisonObserver, ComparisonResults,
-    ComparisonVerdict,
+    BuildPair, Campaign, CaseClass, CaseId, CaseRecord, CaseStatus, ComparisonObserver,
+    ComparisonResults, ComparisonVerdict,
 };
 
 /// The search ends at its first regression, so one file suffices.
@@ -64,6 +64,7 @@ impl<'a> ComparisonOutput<'a> {
     /// Checks the output paths, and prints the heading.
     pub(super) fn open(
         args: &'a SearchArgs,
+        campaign: &Campaign,
         builds: &'a BuildPair,
         programs: [&Path; 2],
         out: &'a mut dyn io::Write,
@@ -81,7 +82,10 @@ impl<'a> ComparisonOutput<'a> {
             builds,
             new_path,
             baseline_path,
-            replay: ReplayCommand { fuzz_args: show::campaign_args(args), run_args },
+            replay: ReplayCommand {
+                fuzz_args: show::campaign_args(args, show::overrides(campaign)),
+                run_args,
+            },
             scenario_path: dir.map(|dir| dir.join(SCENARIO)),
             is_full: args.full,
         };

@@ -69,7 +69,7 @@ fn add(
     compares_replies: bool,
 ) -> CliResult<()> {
     let id = CaseId::Suite(discover::display_name(path));
-    let text = load::text(path)?;
+    let text = load::read_hidden(path, &[])?.text;
     if let Some(reason) = declared_skip(&text, builds) {
         suite.skipped.push((id, reason));
         return Ok(());

@@ -12,6 +12,7 @@ use crate::common;
 use crate::support::size::sample;
 
 mod reach;
+mod undecided;
 
 /// A sink that collects workload summaries and the completion time of each step.
 #[derive(Default)]
@@ -92,9 +93,8 @@ fn lost_and_extra_writes_are_detected() {
     unmet("'send via 7000 del w:0:0'", &format!("{all} confirmed writes were lost"));
     unmet("'send via 7000 decr w:0:0'", "1 confirmed write was lost");
     unmet("'send 3 times via 7000 incr w:0:0'", "`applied` is 3");
-    // Both nodes that hold the key are down but could restart, so its writes count as neither kept
-    // nor lost.
-    unmet("'kill 7001 7004'", &format!("`kept` is 0, `acknowledged` is {all}"));
+    // Neither of the nodes that had the key has saved it.
+    unmet("'kill 7001 7004'", &format!("{all} confirmed writes were lost"));
 }
 
 #[test]

@@ -50,7 +50,6 @@ const DOUBTFUL: &[(&str, &str)] = &[
     ("!expect not 7000 7003 are masters", "are not masters`"),
     ("!expect 7000 does not own slots 0-10000", "owns slots"),
     ("start workload w; !expect workload w lost = 0", "`wait 5s`"),
-    ("start workload w; wait 1s; kill 7002; !expect workload w lost = 0", "kept = acknowledged"),
     (
         "on 7002 config set maxmemory 1; redis-cli -p 7002 --raw set foo used; !expect output contains used",
         "contains OOM`",

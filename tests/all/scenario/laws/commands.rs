@@ -10,6 +10,7 @@ use sim_scenario::step::{CliRunMode, Command, Step, StepKind};
 use super::generate::Action;
 use super::meaning::{Effect, effects_of, require_same_effects};
 use super::outcome::Outcome;
+use super::setup::PASSWORD;
 use super::setup::{Layout, Setup};
 use super::{Case, Exception, LOADED, Part, RUN, Random, Verdict};
 use super::{check, inapplicable, load, paste, refusal, require_equal, violation};
@@ -133,9 +134,20 @@ fn can_be_served(case: &Case) -> Verdict {
     }
 
     let saved = session.scenario().unwrap();
-    let replay = load(&saved).map_err(|rejected| refusal("the saved session", &rejected))?;
-    let replayed = Outcome::of(&replay, plan.header.seed);
-    replayed.require_success()?;
+    if saved.contains(PASSWORD) {
+        return Err(violation("the saved session has the password", saved));
+    }
+    let replay = |text: &str| {
+        let replay = load(text).map_err(|rejected| refusal("the saved session", &rejected))?;
+        let replayed = Outcome::of(&replay, plan.header.seed);
+        replayed.require_success().map(|()| replayed)
+    };
+
+    // The fingerprint covers the bytes of AUTH.
+    let mut replayed = replay(&saved)?;
+    if saved.contains("hidden-1") {
+        replayed = replay(&saved.replace("hidden-1", PASSWORD))?;
+    }
     require_equal(
         "the saved session runs differently",
         &session.fingerprint(),

@@ -161,12 +161,7 @@ fn a_miss_names_the_clause_that_is_not_met() {
             "5 kill 7000; 5 kill 7002",
             "You killed 7000 and 7002, but the task is to kill exactly one node.",
         ),
-        (
-            "lost-write",
-            "5 kill 7003; 6 kill 7000",
-            "The clients found 0 of the 10 missing writes that you need, because they cannot read \
-             back the writes in slots that are not served.",
-        ),
+        ("lost-write", "5 kill 7003", "No acknowledged write was lost; the goal is at least 10."),
         (
             "no-copy",
             "5 kill 7000; 5 kill 7003; 6 start 7000; 6 start 7003",

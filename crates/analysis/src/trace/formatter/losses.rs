@@ -41,6 +41,9 @@ pub fn describe_loss(names: &DisplayNames, cause: WriteLossCause, pronoun: &str)
         WriteLossCause::Restart(node) => {
             format!("{} restarted with older data or none", name(node))
         }
+        WriteLossCause::Exit(node) => {
+            format!("{} exited, and no file or other node has {pronoun}", name(node))
+        }
         WriteLossCause::Flush(node) => format!("{} deleted all its keys", name(node)),
         WriteLossCause::Unknown(node) => {
             format!("{} does not have {pronoun}, for an unknown reason", name(node))

@@ -47,10 +47,13 @@ fn last_restart(events: &[TraceEvent], node: NodeNo) -> Vec<usize> {
         .rposition(|event| matches!(event.kind, EventKind::Started(actor, _) if actor == node));
     let Some(start) = start else { return Vec::new() };
 
-    let exit = events[..start].iter().rposition(
+    last_exit(&events[..start], node).into_iter().chain([start]).collect()
+}
+
+fn last_exit(events: &[TraceEvent], node: NodeNo) -> Option<usize> {
+    events.iter().rposition(
         |event| matches!(event.kind, EventKind::Exited(actor, _) | EventKind::Crashed(actor) if actor == node),
-    );
-    exit.into_iter().chain([start]).collect()
+    )
 }
 
 impl Explainer<'_> {
@@ -126,6 +129,7 @@ impl Explainer<'_> {
                 }
             }
             WriteLossCause::Restart(node) => last_restart(earlier, node),
+            WriteLossCause::Exit(node) => Vec::from_iter(last_exit(earlier, node)),
             WriteLossCause::Flush(node) => {
                 let flush = last_notice(earlier, |actor, notice| {
                     actor == node && notice == Notice::Flushed

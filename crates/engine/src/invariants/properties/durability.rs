@@ -136,7 +136,7 @@ fn classify(
 ) -> Option<(ViolationKind, NodeNo)> {
     let was_replicated = holder.is_some();
     match event.cause {
-        WriteLossCause::Flush(_) => None,
+        WriteLossCause::Flush(_) | WriteLossCause::Exit(_) => None,
         WriteLossCause::Restart(_) | WriteLossCause::StaleMaster { .. } if !was_replicated => None,
         WriteLossCause::Unknown(node) => Some((ViolationKind::UnexplainedLoss, node)),
         WriteLossCause::Restart(node) => Some((ViolationKind::MasterRestartedWithoutWrite, node)),

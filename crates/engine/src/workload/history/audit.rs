@@ -23,10 +23,10 @@ use sim_node::Node;
 pub(crate) struct WriteAudit {
     /// The number of acknowledged writes that are present.
     pub(crate) kept: u64,
-    /// The number of acknowledged writes in slots that no node currently serves.
+    /// The number of acknowledged writes that a node or a file has, in slots that no node serves.
     pub(crate) unknown: u64,
-    /// The unknown writes that no running node has.
-    pub(crate) without_copy: u64,
+    /// The unknown writes that only stopped nodes have.
+    pub(crate) on_stopped_nodes: u64,
     /// The number of writes that are present but were never acknowledged.
     pub(crate) applied: u64,
     /// All failovers, plus any other events that caused acknowledged writes to be lost.
@@ -44,6 +44,8 @@ enum LossAttribution {
     Incident(usize),
     /// A stale master, the node that replaced it, and that node's config epoch.
     StaleMaster { master: NodeNo, successor: NodeNo, epoch: u64 },
+    /// The end of this node's last process, and its time.
+    Exit(NodeNo, Time),
     /// The cause is unknown. The write is missing from this node.
     Unknown(NodeNo),
 }
@@ -57,6 +59,15 @@ impl LossAttribution {
             epoch: resync.epoch,
         }
     }
+}
+
+/// The evidence against which the writes to a key are checked.
+#[derive(Debug, Clone, Copy)]
+enum KeyEvidence {
+    /// The value on the master that serves the key.
+    Served(u32),
+    /// The highest value on any node or in any file, because no master serves the key.
+    BestCopy(u32),
 }
 
 /// The working state of an audit.
@@ -113,47 +124,54 @@ impl<'a> WriteAuditor<'a> {
         };
         let Some(lineage) = self.current_lineage(key_history, node) else { return };
         self.ancestry.trace(&self.history.lineages, key_history, key, lineage);
-        let stored_value = running_holder.map(|(_, server)| {
-            key_history.valid_prefix_len(server, |branch| self.ancestry.limit(branch))
-        });
+        let evidence = match running_holder {
+            Some((_, server)) => KeyEvidence::Served(
+                key_history.valid_prefix_len(server, |branch| self.ancestry.limit(branch)),
+            ),
+            None => {
+                let values = self.world.copies().map(|(_, keys)| key_history.count_in(keys));
+                KeyEvidence::BestCopy(values.max().unwrap_or(0))
+            }
+        };
 
         // Audit the writes from newest to oldest.
         let mut surviving = 0;
         for write in key_history.recent.iter().rev() {
             let run = WriteRun { first: write.value, last: *write };
             let acknowledged = Some((write.at, write.node));
-            surviving += self.audit_run(key, run, stored_value, node, acknowledged);
+            surviving += self.audit_run(key, run, evidence, node, acknowledged);
         }
         // Older writes have been compacted into runs, without their individual acknowledgements.
         for run in key_history.compacted.iter().rev() {
-            surviving += self.audit_run(key, *run, stored_value, node, None);
+            surviving += self.audit_run(key, *run, evidence, node, None);
         }
 
         // Only a running holder can confirm that the remaining writes are present.
-        match stored_value {
-            Some(value) => {
+        match evidence {
+            KeyEvidence::Served(value) => {
                 self.result.kept += surviving;
                 // The rest of the value comes from writes that were never acknowledged.
                 self.result.applied += u64::from(value).saturating_sub(surviving);
             }
-            None => {
+            KeyEvidence::BestCopy(value) => {
                 self.result.unknown += surviving;
-                self.result.without_copy += self.count_without_copy(key_history);
+                self.result.on_stopped_nodes += self.count_on_stopped_nodes(key_history, value);
             }
         }
     }
 
-    /// Counts the writes to a key that were not lost earlier, but that no process has now.
-    fn count_without_copy(&self, key_history: &KeyHistory) -> u64 {
-        let nodes = (0..self.world.node_count() as u32).map(NodeNo);
-        let servers = nodes.filter_map(|node| self.world.node(node));
-        let best_copy = servers.map(|server| key_history.count(server)).max().unwrap_or(0);
+    /// Counts the surviving writes to a key that no process has. `best_copy` is its highest value.
+    fn count_on_stopped_nodes(&self, key_history: &KeyHistory, best_copy: u32) -> u64 {
+        let running = self.world.copies().filter(|&(node, _)| self.world.node(node).is_some());
+        let best_running = running.map(|(_, keys)| key_history.count_in(keys)).max().unwrap_or(0);
 
         let recent = key_history.recent.iter().map(|&last| WriteRun { first: last.value, last });
         let mut count = 0;
         for WriteRun { first, last } in recent.chain(key_history.compacted.iter().copied()) {
-            let highest_kept = last.value.min(self.ancestry.limit(last.branch as usize));
-            count += u64::from(highest_kept.saturating_sub(best_copy.max(first.saturating_sub(1))));
+            let highest_kept =
+                last.value.min(self.ancestry.limit(last.branch as usize)).min(best_copy);
+            let highest_uncounted = best_running.max(first.saturating_sub(1));
+            count += u64::from(highest_kept.saturating_sub(highest_uncounted));
         }
         count
     }
@@ -207,40 +225,62 @@ impl<'a> WriteAuditor<'a> {
     }
 
     /// Audits a run of writes that returned consecutive values. Records the lost writes and returns
-    /// the number that survived. `stored_value` is the key's current value, if it can be read.
+    /// the number that survived.
     fn audit_run(
         &mut self,
         key: usize,
         run: WriteRun,
-        stored_value: Option<u32>,
+        evidence: KeyEvidence,
         holder: Option<NodeNo>,
         acknowledged: Option<(Time, NodeNo)>,
     ) -> u64 {
         let WriteRun { first: first_value, last: last_write } = run;
+        let key_history = &self.history.keys[key];
         let holder = holder.unwrap_or(last_write.node);
 
         // A write only returns 0 if another client overwrote the key. Never count such a write as
         // kept.
         if last_write.value == 0 {
-            self.record_loss(key, 0, &last_write, holder, acknowledged);
+            let attribution = self.attribute_loss(key_history, 0, &last_write, holder);
+            self.record_loss(key, 0, &last_write, attribution, acknowledged);
             return 0;
         }
 
         // A write survives if every later fork has inherited it, and the stored value covers it.
-        let mut highest_kept =
+        let highest_inherited =
             last_write.value.min(self.ancestry.limit(last_write.branch as usize));
-        if let Some(stored_value) = stored_value {
-            highest_kept = highest_kept.min(stored_value);
-        }
+        let (KeyEvidence::Served(stored_value) | KeyEvidence::BestCopy(stored_value)) = evidence;
+        let highest_kept = highest_inherited.min(stored_value);
 
         if highest_kept < last_write.value {
             let first_lost = first_value.max(highest_kept + 1);
             for value in (first_lost..=last_write.value).rev() {
-                self.record_loss(key, value, &last_write, holder, acknowledged);
+                let attribution = match evidence {
+                    KeyEvidence::BestCopy(_) if value <= highest_inherited => {
+                        self.attribute_last_copy(&last_write, holder)
+                    }
+                    _ => self.attribute_loss(key_history, value, &last_write, holder),
+                };
+                self.record_loss(key, value, &last_write, attribution, acknowledged);
             }
         }
         // The survivors are `first_value..=highest_kept`, which may be empty.
         (u64::from(highest_kept) + 1).saturating_sub(first_value.into())
+    }
+
+    /// Determines why a write has no copy left, although no failover or restart has left it behind.
+    fn attribute_last_copy(&self, write: &AckedWrite, holder: NodeNo) -> LossAttribution {
+        // The acknowledgement can arrive after the exit, so a node that does not serve yet counts.
+        match self.world.last_exit(holder) {
+            Some((at, _)) if at >= write.at || !self.is_serving(holder) => {
+                LossAttribution::Exit(holder, at)
+            }
+            _ => LossAttribution::Unknown(holder),
+        }
+    }
+
+    fn is_serving(&self, node: NodeNo) -> bool {
+        self.world.node(node).is_some_and(|server| !server.is_loading())
     }
 
     /// Records the loss of the write that returned `value`. `write` is the last write of its run.
@@ -249,11 +289,10 @@ impl<'a> WriteAuditor<'a> {
         key: usize,
         value: u32,
         write: &AckedWrite,
-        holder: NodeNo,
+        attribution: LossAttribution,
         acknowledged: Option<(Time, NodeNo)>,
     ) {
         let key_history = &self.history.keys[key];
-        let attribution = self.attribute_loss(key_history, value, write, holder);
 
         // Each cause keeps the time and slot of its earliest write.
         let slot = Some(key_history.slot);
@@ -336,6 +375,7 @@ impl<'a> WriteAuditor<'a> {
             let Some(incident) = point.incident else { continue };
             let affects_writer = match self.history.incidents[incident].cause {
                 WriteLossCause::Restart(node)
+                | WriteLossCause::Exit(node)
                 | WriteLossCause::Flush(node)
                 | WriteLossCause::Unknown(node) => node == write.node,
                 WriteLossCause::Failover { .. } | WriteLossCause::StaleMaster { .. } => true,
@@ -502,6 +542,9 @@ impl<'a> WriteAuditor<'a> {
                     is_resolved: is_discarded,
                 };
                 (first_write_at, WriteLossEvent { at, cause, lost })
+            }
+            LossAttribution::Exit(node, at) => {
+                (at, WriteLossEvent { at, cause: WriteLossCause::Exit(node), lost })
             }
             LossAttribution::Unknown(node) => {
                 let at = self.world.now();

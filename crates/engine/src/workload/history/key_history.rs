@@ -7,7 +7,7 @@ use crate::workload::history::lineage::LineageNo;
 use sim_core::text::number;
 use sim_core::{Slot, Time};
 use sim_node::Node;
-use sim_store::keys::{Key, Value};
+use sim_store::keys::{Key, Keyspace, Value};
 
 /// The number of recent writes per key that are stored with their time and node. Older writes are
 /// compacted into ranges.
@@ -194,7 +194,12 @@ impl KeyHistory {
 
     /// Returns the key's counter value or list length on a node.
     pub(super) fn count(&self, node: &Node) -> u32 {
-        match (node.keys.get(self.key()).map(|entry| &entry.value), &self.elements) {
+        self.count_in(&node.keys)
+    }
+
+    /// Like [`KeyHistory::count`], for any dataset.
+    pub(super) fn count_in(&self, keys: &Keyspace) -> u32 {
+        match (keys.get(self.key()).map(|entry| &entry.value), &self.elements) {
             (Some(Value::String(text)), None) => parse_counter(text),
             (Some(Value::List(list)), Some(_)) => u32::try_from(list.len()).unwrap_or(u32::MAX),
             _ => 0,

@@ -385,13 +385,17 @@ fn key_set_below_zero_loses_earlier_writes() {
 }
 
 #[test]
-fn writes_to_unserved_slots_are_unknown() {
+fn writes_to_unserved_slots_are_unknown_until_their_last_copy_is_gone() {
     let mut fixture = AuditFixture::new();
     fixture.write(MASTER, A, 3);
+    fixture.pass(Span::secs(1));
     fixture.world.kill(MASTER).unwrap();
-    fixture.world.kill(REPLICA).unwrap();
-    fixture.pass(Span::secs(5));
     assert_eq!((fixture.counts(), fixture.losses()), ((0, 3, 0), vec![]));
+
+    fixture.world.kill(REPLICA).unwrap();
+    let exit = WriteLossCause::Exit(MASTER);
+    assert_eq!(fixture.counts(), (0, 0, 0));
+    assert_eq!(fixture.losses(), [(3, exit), (2, exit), (1, exit)]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    pub(super) fn copies(&self) -> impl Iterator<Item = (NodeNo, &Keyspace)> {
+    pub(crate) fn copies(&self) -> impl Iterator<Item = (NodeNo, &Keyspace)> {
         let nodes = (0..self.node_count() as u32).map(NodeNo);
         nodes.filter_map(|node| Some((node, self.copy_on(node)?)))
     }

@@ -169,7 +169,7 @@ impl AofSyncState {
 
     /// Returns true if the unsynced writes are old enough for the kernel to have written them back.
     pub(crate) fn is_written_back(&self, now: Wall) -> bool {
-        self.dirty_since.is_some_and(|since| now.0.saturating_sub(since.0) >= WRITE_BACK_AGE.0)
+        self.dirty_since.is_some_and(|since| now >= since + WRITE_BACK_AGE)
     }
 }
 

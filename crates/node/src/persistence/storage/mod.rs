@@ -221,12 +221,19 @@ impl Node {
         notice!(self, ctx, "Reading the remaining AOF tail...");
     }
 
-    /// Completes startup after the dataset has been loaded.
-    pub(crate) fn finish_startup_load(&mut self, ctx: &mut Ctx<'_>, dump: &Dump, elapsed: Span) {
+    /// Completes startup after the dataset has been loaded. The duration is that on the wall clock, so
+    /// Redis logs a negative one if the clock was set back during the load.
+    pub(crate) fn finish_startup_load(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        dump: &Dump,
+        elapsed_micros: i64,
+    ) {
         let from = if self.config.appendonly { "append only file" } else { "disk" };
-        let seconds = elapsed.as_millis() / 1_000;
-        let millis = elapsed.as_millis() % 1_000;
-        notice!(self, ctx, "DB loaded from {from}: {seconds}.{millis:03} seconds");
+        let sign = if elapsed_micros < 0 { "-" } else { "" };
+        let seconds = elapsed_micros.unsigned_abs() / 1_000_000;
+        let millis = elapsed_micros.unsigned_abs() / 1_000 % 1_000;
+        notice!(self, ctx, "DB loaded from {from}: {sign}{seconds}.{millis:03} seconds");
 
         let is_rdb = !self.config.appendonly;
         if is_rdb {

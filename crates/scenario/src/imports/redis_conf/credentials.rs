@@ -5,7 +5,7 @@ use crate::file::Directive;
 use sim_node::clients::command::password_hash;
 
 /// The directives whose value is a password.
-pub(super) const PASSWORDS: [&str; 2] = ["masterauth", "requirepass"];
+const PASSWORDS: [&str; 2] = ["masterauth", "requirepass"];
 
 /// The rules of a user without restrictions, each with its synonyms.
 const REQUIRED_RULES: [&[&str]; 3] = [&["on"], &["~*", "allkeys"], &["+@all", "allcommands"]];

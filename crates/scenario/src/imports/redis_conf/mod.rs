@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 
 use crate::diagnostic::Diagnostic;
 use crate::file::Directive;
+use crate::imports::Imports;
 use crate::imports::redis_conf::ignored::NODE_SPECIFIC;
-use crate::imports::{CredentialUse, Imports};
 use crate::located::Located;
 use crate::source::{ByteSpan, Source};
 use crate::text::replacement_hint;
@@ -161,9 +161,7 @@ impl ConfReader<'_, '_> {
         if let Some(name) = credentials::portable_name(&directive.name.value) {
             return self.add_credential(name, directive);
         }
-        if credentials::defines_users(&directive)
-            && self.imports.credentials == CredentialUse::Apply
-        {
+        if credentials::defines_users(&directive) && !self.imports.skips_credentials() {
             return self.users.push(directive);
         }
 
@@ -190,12 +188,8 @@ impl ConfReader<'_, '_> {
     }
 
     fn add_credential(&mut self, name: &'static str, mut directive: Directive) {
-        if self.imports.credentials == CredentialUse::Skip {
+        if self.imports.skips_credentials() {
             return;
-        }
-        if credentials::PASSWORDS.contains(&name) && self.imports.is_from_file(&directive.name.span)
-        {
-            self.imports.passwords.add(&directive.value.value);
         }
         name.clone_into(&mut directive.name.value);
         self.directives.push(directive);

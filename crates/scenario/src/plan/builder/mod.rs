@@ -93,9 +93,12 @@ impl ScriptBuilder {
 
     /// Parses and appends lines that the user has written.
     pub fn parse(&mut self, lines: &[ExtraStep<'_>]) {
-        let steps = lines.iter().map(|&ExtraStep { source_name, text }| Located {
-            span: self.plan.source.add_line(source_name, text),
-            value: ScriptStep::Line(text.to_owned()),
+        let steps = lines.iter().map(|&ExtraStep { source_name, text }| {
+            let text = self.plan.stand_ins.put_in_step(text, &self.plan.roster);
+            Located {
+                span: self.plan.source.add_line(source_name, &text),
+                value: ScriptStep::Line(text),
+            }
         });
         let table = Located::new(ScriptTable { steps: steps.collect(), ..ScriptTable::default() });
 

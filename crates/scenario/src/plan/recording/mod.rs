@@ -18,6 +18,7 @@ mod interruption;
 mod label;
 
 pub use interruption::Interruption;
+pub(crate) use label::predates_imported_passwords;
 pub use label::{SESSION_END, has_label, is_recorded_session, revision_note, with_revision};
 
 use std::fmt::Write as _;

@@ -7,10 +7,10 @@ use sim_core::Time;
 use sim_engine::redis_cli::{CliProcesses, CliTransport};
 use sim_engine::{Fault, FaultError, Invariant, NodeNo, ProcessStatus, Transport, WorkloadSummary};
 use sim_runner::interpreter::{
-    Backend, ClusterView, RedirectLoop, ScriptEvent, ScriptState, StateAtFailure, TerminalHost,
-    Terminals, WaitGoal,
+    Backend, ClusterListing, ClusterView, LookAhead, RedirectLoop, ScriptEvent, ScriptState,
+    StateAtFailure, TerminalHost, Terminals, WaitGoal,
 };
-use sim_runner::{Halt, RecordEvent, RunResult, Sink};
+use sim_runner::{Ending, Halt, Options, RecordEvent, RunResult, Silence, Sink};
 use sim_scenario::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step};
@@ -68,6 +68,10 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn sink(&mut self) -> Option<&mut dyn Sink> {
         Some(self.sink)
+    }
+
+    fn follows_logs(&self) -> bool {
+        self.logs.is_live()
     }
 
     fn tick(&mut self, end: Time) -> RunResult<bool> {
@@ -187,6 +191,33 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn transport(&mut self) -> &mut dyn Transport {
         &mut self.net
+    }
+
+    fn reads_listings(&mut self) -> bool {
+        true
+    }
+
+    /// A process cannot be copied, so the script runs again up to `index`.
+    fn look_ahead(&mut self, index: usize) -> RunResult<Option<LookAhead>> {
+        let mut plan = self.plan.clone();
+        plan.steps.truncate(index + 1);
+        plan.steps.push(self.plan.steps[index].settling_wait());
+
+        let options = Options { seed: Some(self.script.seed), ..Options::default() };
+        let finished = match super::run(&plan, self.servers, &options, &mut Silence) {
+            Ok(finished) => finished,
+            Err(error) => {
+                self.error = Some(error);
+                return Err(Halt::Cancelled);
+            }
+        };
+        if finished.script_outcome == Ending::CANCELLED {
+            return Err(Halt::Cancelled);
+        }
+        Ok(Some(LookAhead {
+            listing: ClusterListing::read(&plan, &finished.view()),
+            has_settled: finished.script_outcome == Ending::Done,
+        }))
     }
 
     fn server_version(&self) -> String {

@@ -21,6 +21,10 @@ impl LogCursors {
     pub(super) fn new(plan: &Plan, live: LiveLogs) -> LogCursors {
         LogCursors { live, live_position: 0, positions: vec![0; plan.nodes.len()] }
     }
+
+    pub(super) fn is_live(&self) -> bool {
+        self.live != LiveLogs::None
+    }
 }
 
 impl VirtualRun<'_> {
@@ -44,7 +48,7 @@ impl VirtualRun<'_> {
     }
 
     pub(super) fn show_live_logs(&mut self) -> RunResult {
-        if self.logs.live == LiveLogs::None {
+        if !self.logs.is_live() {
             return Ok(());
         }
         let end = self.net.nodes.trace.events.len();

@@ -42,7 +42,7 @@ pub(super) fn prepare(
 
     // Start the clocks early, so that the warm-up ends at the scenario's start time.
     let warm_up = warm_up_time(plan, &model);
-    let start = Wall(model.start.0 - warm_up.0);
+    let start = Wall(model.start.0.saturating_sub(warm_up.0));
     model.start = start;
     let files = InitialFiles::generate_all(plan, model);
 

@@ -174,6 +174,7 @@ fn read_divergence(
         WriteLossCause::Failover { successor, .. }
         | WriteLossCause::StaleMaster { successor, .. } => successor,
         WriteLossCause::Restart(node)
+        | WriteLossCause::Exit(node)
         | WriteLossCause::Flush(node)
         | WriteLossCause::Unknown(node) => node,
     };

@@ -16,7 +16,8 @@ const SORTS_REPLICAS: Since = Since::valkey(8, 0);
 const COUNTS_EMPTY_QUEUE: Since = Since::redis(7, 2);
 
 impl Node {
-    pub(crate) fn cluster_info_text(&self) -> String {
+    #[must_use]
+    pub fn cluster_info_text(&self) -> String {
         // The bus has no access to migration tasks, so patch in the count here.
         let tasks = format!("active_tasks:{}", self.slot_migration.active_tasks());
         self.bus.info_text().replace("active_tasks:0", &tasks)

@@ -1,0 +1,74 @@
+//! Hides the passwords of a whole scenario, including those of the files that it imports.
+
+#[cfg(test)]
+mod tests;
+
+use crate::diagnostic::Rejected;
+use crate::imports::{CredentialUse, FileSource, Imports};
+use crate::node_directory::NodeDirectory;
+use crate::passwords::{KeptPasswords, ReplacedScenario, StandIns, replace_written};
+use crate::plan::{self, Plan};
+use crate::read;
+
+/// Replaces every password of a scenario. Loading the result gives the files that it imports the
+/// matching stand-ins.
+///
+/// # Errors
+/// Fails if a password is spelled in a way that cannot be edited. An invalid scenario is no error.
+pub fn hide_passwords(
+    name: &str,
+    bytes: &[u8],
+    overrides: &[String],
+    files: &dyn FileSource,
+) -> Result<ReplacedScenario, Box<Rejected>> {
+    Ok(replace(name, bytes, overrides, files, KeptPasswords::None)?.0)
+}
+
+/// Like [`hide_passwords`], for a scenario that has no overrides and refers to no files.
+///
+/// # Errors
+/// Fails if a password is spelled in a way that cannot be edited.
+pub fn without_passwords(scenario: &str) -> Result<String, Box<Rejected>> {
+    let hidden = hide_passwords("scenario", scenario.as_bytes(), &[], &crate::NO_FILES)?;
+    Ok(String::from_utf8_lossy(&hidden.text).into_owned())
+}
+
+/// Returns true if a scenario spells out a password.
+#[must_use]
+pub fn spells_out_password(bytes: &[u8]) -> bool {
+    !hide_passwords("", bytes, &[], &crate::NO_FILES).is_ok_and(|hidden| hidden.text == bytes)
+}
+
+/// Replaces the passwords other than the `kept` ones. Also returns the stand-ins for the imports.
+pub(crate) fn replace(
+    name: &str,
+    bytes: &[u8],
+    overrides: &[String],
+    files: &dyn FileSource,
+    kept: KeptPasswords,
+) -> Result<(ReplacedScenario, StandIns), Box<Rejected>> {
+    // The loader reports any errors. The imports come first, so that their stand-ins do not depend on
+    // the steps.
+    let mut stand_ins = StandIns::default();
+    let mut directory = NodeDirectory::default();
+    if let Ok((mut file, mut source, _)) = read(name, bytes, overrides) {
+        let mut imports = Imports::new(files, CredentialUse::Apply(StandIns::default()));
+        imports.resolve(&mut file, &mut source, &mut Vec::new());
+        stand_ins = imports.into_stand_ins();
+        directory = plan::roster(&file, &source);
+    }
+
+    let scenario = replace_written(name, bytes, overrides, &directory, &mut stand_ins, kept)?;
+    Ok((scenario, stand_ins))
+}
+
+impl Plan {
+    /// Replaces every password in a scenario that extends this one, such as a recorded session.
+    ///
+    /// # Errors
+    /// Fails if a password is spelled in a way that cannot be edited.
+    #[doc(hidden)]
+    pub fn hide_passwords_in(&self, scenario: &str) -> Result<String, Box<Rejected>> {
+        self.stand_ins.replace_all(scenario, &self.roster)
+    }
+}
