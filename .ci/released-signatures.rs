@@ -275,6 +275,7 @@ mod api_Plan {
     use super::api;
     fn _shape(value: &api::Plan) { match value {
         api::Plan { strict: f7, notes: f12, .. } => { let _: *const bool = f7; let _: *const std::vec::Vec<std::string::String> = f12; }
+        _ => {}
     } }
     fn _traits<T: std::clone::Clone + std::fmt::Debug + std::marker::Send + std::marker::Sync>() { _traits::<api::Plan>() }
     fn model_warnings<'s>(a0: &'s api::Plan) -> std::vec::Vec<api::errors::Diagnostic> { api::Plan::model_warnings(a0) }
