@@ -14,7 +14,7 @@ use sim_fuzz::driver::{
 use sim_fuzz::{
     BaseScenario, Campaign, Finding, InvalidBaseScenario, KnownIssue, Profile, first_finding,
 };
-use sim_scenario::{Located, without_passwords};
+use sim_scenario::{Located, for_sharing};
 
 /// A fuzz campaign, like `sim fuzz`: it generates fault schedules, checks the invariants and shrinks
 /// the failures. It uses all cores, but its results depend only on its settings and seeds.
@@ -201,7 +201,7 @@ impl FuzzerBuilder {
         }
         profile.defects.extend(profile_with("defects", self.defects.into())?.defects);
 
-        let scenario = self.scenario.as_deref().map(without_passwords).transpose()?;
+        let scenario = self.scenario.as_deref().map(for_sharing).transpose()?;
         let base = scenario.as_ref().map(|text| base_scenario(text, &profile)).transpose()?;
         let campaign = Campaign { profile, base };
         let state = CampaignState::new(&campaign, SeedShard::UNSHARDED, self.first_seed.0, None);

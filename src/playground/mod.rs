@@ -32,7 +32,7 @@ use sim_analysis::sweep::{Seeds, Sweep};
 use sim_core::{Seed, Span, Time, Version};
 use sim_engine::NodeNo;
 use sim_scenario::plan::{Check, Lesson, Plan};
-use sim_scenario::{load, without_passwords};
+use sim_scenario::{for_sharing, load};
 
 const SANDBOX: &str = include_str!("../../teaching/sandbox.toml");
 
@@ -158,8 +158,7 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
             to_json(&json!({ "text": edit::set(&text, &key, &value)? }))
         }
         PageRequest::Share { text } => {
-            let text =
-                without_passwords(&text).map_err(|rejected| error::from_diagnostics(&rejected))?;
+            let text = for_sharing(&text).map_err(|rejected| error::from_diagnostics(&rejected))?;
             to_json(&json!({ "text": text }))
         }
         PageRequest::Answer { lesson, question, answer } => {

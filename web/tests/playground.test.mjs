@@ -372,7 +372,7 @@ test("neither a shared link nor the address has a password", async (t) => {
   await page.waitForFunction((link) => location.href === link, link);
 
   const shared = await page.evaluate((code) => textFromLink(code), link.split("#s=")[1]);
-  assert.equal(shared, text.replace("hunter2", "hidden-1"));
+  assert.equal(shared, text.replace("hunter2", "hidden-1").replace(/^#.*/m, ""));
   assert.equal(await textOf(page), text);
 });
 

@@ -61,7 +61,7 @@ pub use crate::file::{
 pub use crate::files::NodeFile;
 pub use crate::filters::{Filter, FilterOutput};
 pub use crate::hash_tag::hash_tag;
-pub use crate::hidden::{hide_passwords, spells_out_password, without_passwords};
+pub use crate::hidden::{for_sharing, hide_passwords, spells_out_password, without_passwords};
 pub use crate::imports::{FileSource, Files};
 pub use crate::located::Located;
 pub use crate::node_directory::{DEFAULT_IP, GroupKind, NodeDirectory, NodeLookupError};

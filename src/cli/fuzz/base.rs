@@ -8,7 +8,7 @@ use crate::cli::fuzz::listing::BaseListing;
 use crate::cli::input::{self, ScenarioFiles};
 use crate::cli::load;
 use sim_fuzz::{BaseScenario, InvalidBaseScenario, Profile, embed_files};
-use sim_scenario::{Located, ReplacedScenario, ScenarioFile, draft};
+use sim_scenario::{Located, ScenarioFile, draft};
 
 /// Loads the scenario or the CLUSTER NODES listing at `path`, and reviews it.
 pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResult<BaseScenario> {
@@ -20,7 +20,8 @@ pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResu
         text = read.scenario().into_bytes();
         listing = Some(read);
     }
-    let ReplacedScenario { text, overrides: given } = load::hide_passwords(path, &text, &args.set)?;
+    let hidden = load::hide_passwords(path, &text, &args.set)?;
+    let (text, given) = (hidden.shared_text(), hidden.overrides);
     let files = ScenarioFiles::of(path);
     let set = &with_assumptions(&name, &text, &given, &files, profile);
     let file = sim_scenario::parse(&name, &text, set).map_err(CliError::InvalidScenario)?;

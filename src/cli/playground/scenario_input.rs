@@ -11,7 +11,6 @@ use crate::cli::input::{ScenarioFiles, is_stdin};
 use crate::cli::load;
 use crate::playground::limits;
 use sim_fuzz::embed_files;
-use sim_scenario::ReplacedScenario;
 
 pub(super) struct ScenarioInput {
     args: ScenarioArgs,
@@ -64,8 +63,8 @@ fn summary(error: &CliError) -> String {
 fn self_contained_text(scenario: &ScenarioArgs) -> CliResult<String> {
     let path = &scenario.file;
     let name = load::name(path);
-    let ReplacedScenario { text: bytes, overrides } =
-        load::read_hidden(path, &scenario.overrides())?;
+    let hidden = load::read_hidden(path, &scenario.overrides())?;
+    let (bytes, overrides) = (hidden.shared_text(), hidden.overrides);
     let plan = load::load_text(path, &bytes, &overrides)?;
     let too_large = |error| CliError::usage(format!("{name}: {error}"), "use `sim run` instead");
     limits::check_plan(&plan).map_err(too_large)?;

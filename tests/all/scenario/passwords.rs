@@ -64,7 +64,8 @@ stable = true
 "#;
 
 /// Has `PASSWORD` in every place where a scenario can have one.
-const SPELLING: &str = r#"cluster = { masters = 3, replicas-per-master = 1, formed = true }
+const SPELLING: &str = r#"# The password is PASSWORD.
+cluster = { masters = 3, replicas-per-master = 1, formed = true }
 config = { cluster-node-timeout = 1000, requirepass = "PASSWORD" }
 node = [{ port = 7006, config = { masterauth = "PASSWORD" } }]
 workload = [{ name = "shop", started = true, rate = 20 }]

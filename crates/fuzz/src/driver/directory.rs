@@ -25,7 +25,7 @@ use crate::profile::{GENERATOR_REVISION, Profile};
 use crate::report::replay::{self, FindingFiles};
 use crate::report::{ReplayCache, directory_name_in};
 use sim_core::SharedSort;
-use sim_scenario::{draft, without_passwords};
+use sim_scenario::{draft, for_sharing, without_passwords};
 
 const STATE_FILE: &str = "campaign.json";
 pub const PROFILE_FILE: &str = "profile.toml";
@@ -382,7 +382,7 @@ fn finding_files(
 
 /// Returns the user's text of the base scenario, if the campaign in `path` has stored it.
 pub fn input(path: &Path) -> Option<String> {
-    without_passwords(&fs::read_to_string(path.join(INPUT_FILE)).ok()?).ok()
+    for_sharing(&fs::read_to_string(path.join(INPUT_FILE)).ok()?).ok()
 }
 
 /// Returns the stored text of an unshrunk test case. `id` is its argument of `--show`.

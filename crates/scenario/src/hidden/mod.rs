@@ -3,12 +3,16 @@
 #[cfg(test)]
 mod tests;
 
+use toml_parser::lexer::TokenKind;
+
 use crate::diagnostic::Rejected;
 use crate::imports::{CredentialUse, FileSource, Imports};
 use crate::node_directory::NodeDirectory;
 use crate::passwords::{KeptPasswords, ReplacedScenario, StandIns, replace_written};
+use crate::plan::recording::has_label;
 use crate::plan::{self, Plan};
-use crate::read;
+use crate::source::Source;
+use crate::{read, steps_only, text};
 
 /// Replaces every password of a scenario. Loading the result gives the files that it imports the
 /// matching stand-ins.
@@ -31,6 +35,38 @@ pub fn hide_passwords(
 pub fn without_passwords(scenario: &str) -> Result<String, Box<Rejected>> {
     let hidden = hide_passwords("scenario", scenario.as_bytes(), &[], &crate::NO_FILES)?;
     Ok(String::from_utf8_lossy(&hidden.text).into_owned())
+}
+
+/// Like [`without_passwords`], for a text that others get to read. See
+/// [`ReplacedScenario::shared_text`].
+///
+/// # Errors
+/// Fails if a password is spelled in a way that cannot be edited.
+pub fn for_sharing(scenario: &str) -> Result<String, Box<Rejected>> {
+    let hidden = hide_passwords("scenario", scenario.as_bytes(), &[], &crate::NO_FILES)?;
+    Ok(String::from_utf8_lossy(&hidden.shared_text()).into_owned())
+}
+
+impl ReplacedScenario {
+    /// Returns the text for a campaign or a link. If it had a password, its TOML comments are removed,
+    /// because any of them could repeat that. The lines keep their numbers.
+    #[must_use]
+    pub fn shared_text(&self) -> Vec<u8> {
+        let source = steps_only::detect(Source::new("", text::decode(&self.text).0));
+        if !self.had_passwords || source.is_steps_only() {
+            return self.text.clone();
+        }
+
+        let toml = source.file().toml.as_str();
+        let mut shared = String::new();
+        for token in toml_parser::Source::new(toml).lex() {
+            let text = &toml[token.span().start()..token.span().end()];
+            if token.kind() != TokenKind::Comment || has_label(text.as_bytes()) {
+                shared.push_str(text);
+            }
+        }
+        shared.into_bytes()
+    }
 }
 
 /// Returns true if a scenario spells out a password.

@@ -99,6 +99,20 @@ fn a_second_replacement_changes_nothing() {
 }
 
 #[test]
+fn a_shared_text_has_comments_only_if_it_had_no_password() {
+    let scenario = |password: &str, comment: &str| {
+        format!(
+            "# Recorded with model revision 9\n{comment}\n{HEADER}config.masterauth = \"{password}\" {comment}\n\
+             script.steps = ['# a note']\n"
+        )
+    };
+    assert_eq!(for_sharing(&scenario("secret", "# secret")).unwrap(), scenario("hidden-1", ""));
+
+    let harmless = scenario("", "# no secret");
+    assert_eq!(for_sharing(&harmless).unwrap(), harmless);
+}
+
+#[test]
 fn the_hash_of_a_password_becomes_that_of_its_stand_in() {
     let conf = |password: &str| {
         let hash = sim_node::clients::command::password_hash(password.as_bytes());

@@ -62,6 +62,8 @@ enum CredentialForm {
 pub struct ReplacedScenario {
     pub text: Vec<u8>,
     pub overrides: Vec<String>,
+    /// Whether the scenario, its overrides or its files had any password.
+    pub(crate) had_passwords: bool,
 }
 
 /// Returns true if an override may refer to a password of the scenario by its stand-in.
@@ -97,6 +99,7 @@ pub(crate) fn replace_written(
     let mut replaced = ReplacedScenario {
         text: text.map_or_else(|| bytes.to_vec(), String::into_bytes),
         overrides: Vec::new(),
+        had_passwords: stand_ins.has_real_passwords(),
     };
     for (pair, (source, credentials)) in overrides.iter().zip(&in_overrides) {
         let new_pair = rewrite_source(source, credentials, stand_ins)?;

@@ -161,6 +161,11 @@ impl StandIns {
         self.kept.retain(|number| !self.named.contains(number));
     }
 
+    /// Returns true if anything other than a stand-in has been added.
+    pub(super) fn has_real_passwords(&self) -> bool {
+        self.last_number > 0
+    }
+
     pub(super) fn hides_any(&self) -> bool {
         self.numbers.values().any(|number| !self.kept.contains(number))
     }
