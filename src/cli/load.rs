@@ -32,8 +32,8 @@ pub(super) fn load_with_hidden_args(args: &ScenarioArgs) -> CliResult<(Plan, Sce
     Ok((load_text(&args.file, &hidden.text, &args.overrides())?, args))
 }
 
-/// Reads a scenario from a file, or from standard input. It keeps the passwords that it spells out,
-/// so the run may only be shown as a transcript.
+/// Loads a scenario from a file or standard input, and keeps the passwords written in it. Use this
+/// only for transcripts. Other output needs [`load_to_run`].
 pub(super) fn load(path: &Path, overrides: &[String]) -> CliResult<Plan> {
     load_text(path, &text(path)?, overrides)
 }

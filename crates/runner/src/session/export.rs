@@ -57,7 +57,8 @@ impl LiveSession<'_> {
     /// Returns the text of a file that replays the session. It has stand-ins for all passwords.
     fn export(&self, file: &ScenarioFile) -> String {
         let hidden = self.context.hide_passwords_in(&text(file));
-        with_revision(&hidden.expect("a step that has been executed has no obscure spelling"))
+        // Replacement only fails if the parser has rewritten the first or last character of a password.
+        with_revision(&hidden.expect("the parser does not rewrite the passwords of a valid step"))
     }
 
     /// Builds a plan that replays the session so far, with `then` as an optional final step.

@@ -51,9 +51,9 @@ impl FileSource for Files<'_> {
 /// The treatment of the passwords and users in a redis.conf.
 #[derive(Debug, Clone)]
 pub(super) enum CredentialUse {
-    /// They take effect. A file's passwords are added to these stand-ins, and are replaced by them.
+    /// Apply them, after replacing each password of a file with its stand-in.
     Apply(StandIns),
-    /// They have no effect, because the steps and clients do not authenticate.
+    /// Ignore them, because the steps and clients do not authenticate.
     Skip,
 }
 

@@ -26,7 +26,7 @@ pub(super) fn is_password_directive(name: &str) -> bool {
     PASSWORD_DIRECTIVES.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
-/// Returns the place of an argument that is a password as a whole, unless it is missing.
+/// Marks the whole argument at `index` as a password. Returns `None` if there is no such argument.
 fn whole(words: &[impl AsRef<str>], index: usize) -> Option<ArgumentPlace> {
     let range = 0..words.get(index)?.as_ref().len();
     Some(ArgumentPlace { index, range, form: CredentialForm::Password, is_in_uri: false })

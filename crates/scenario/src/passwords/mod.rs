@@ -145,7 +145,7 @@ pub(crate) fn rewrite(
     let mut rewritten = String::with_capacity(text.len());
     let mut copied = 0;
     for (range, replacement) in edits {
-        // An expected text is a candidate both as a whole and word by word.
+        // Ranges can overlap, because an expected reply is matched both whole and word by word.
         if range.start < copied {
             continue;
         }

@@ -128,7 +128,7 @@ impl<'a> StepScanner<'a> {
         }
     }
 
-    /// Reads assignments such as `REDISCLI_AUTH=secret`, which may be joined to `--env`.
+    /// Finds passwords in assignments such as `REDISCLI_AUTH=secret` or `--env=REDISCLI_AUTH=secret`.
     fn scan_variables(&mut self, words: &[Token]) {
         for word in words {
             let Some(name) =

@@ -7,7 +7,7 @@ use crate::passwords::{Credential, CredentialForm};
 use crate::words::Escapes;
 use sim_engine::redis_cli::percent_decode;
 
-/// A text, such as a word without its quotes, that is spelled in another text.
+/// An unquoted word or line, with the source range of each byte.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Token {
     pub(super) text: String,
