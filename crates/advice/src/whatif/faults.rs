@@ -48,7 +48,7 @@ fn length(step: &PlannedStep) -> Span {
 }
 
 /// Returns the steps that come from the user's faults.
-pub(super) fn steps(plan: &Plan) -> impl Iterator<Item = &PlannedStep> {
+pub(crate) fn steps(plan: &Plan) -> impl Iterator<Item = &PlannedStep> {
     plan.steps.iter().filter(|step| plan.source.piece(step.span.start).name == FAULT_SOURCE_NAME)
 }
 

@@ -6,7 +6,7 @@ use crate::whatif::faults::{self, FAULT_SOURCE_NAME};
 use crate::whatif::pods;
 use sim_core::Span;
 use sim_engine::NodeNo;
-use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::plan::Plan;
 use sim_scenario::step::{BackOff, ProcessAction, Step};
 
 /// Returns true if the input or a fault shows that the nodes are pods.
@@ -30,19 +30,14 @@ pub(super) fn supervise_crashes(plan: &mut Plan) {
         match action {
             ProcessAction::Start | ProcessAction::Restart => started_later.extend(nodes),
             ProcessAction::Kill | ProcessAction::Segfault => {
+                let mut pods = nodes.iter().filter(|&&node| !planned.hits_domain_of(node));
                 planned.is_pod_crash = planned.duration.is_none()
                     && planned.container_rules.is_none()
-                    && !names_failure_domain(planned)
-                    && !nodes.iter().all(|node| started_later.contains(node));
+                    && pods.any(|node| !started_later.contains(node));
             }
             _ => {}
         }
     }
-}
-
-/// Returns true for the failure of a host or zone, which takes its kubelets with it.
-fn names_failure_domain(planned: &PlannedStep) -> bool {
-    planned.text.split_whitespace().any(|word| matches!(word, "host" | "zone"))
 }
 
 /// Returns the nodes that the kubelet restarts, each with its back-off after the last crash.
@@ -50,7 +45,7 @@ pub(crate) fn restarted_nodes(plan: &Plan) -> BTreeMap<NodeNo, BackOff> {
     let mut restarted: BTreeMap<NodeNo, BackOff> = BTreeMap::new();
     for planned in faults::steps(plan).filter(|planned| planned.is_pod_crash) {
         let Step::Process(_, nodes) = &planned.step else { continue };
-        for &node in nodes {
+        for &node in nodes.iter().filter(|&&node| !planned.hits_domain_of(node)) {
             restarted.entry(node).or_default().record_exit(Span::ZERO);
         }
     }

@@ -31,24 +31,54 @@ impl TargetKind {
     const ALL: [(&'static str, TargetKind); 3] =
         [("master", TargetKind::Master), ("host", TargetKind::Host), ("zone", TargetKind::Zone)];
 
-    /// Returns the keyword that follows `kind`.
+    /// Returns the keyword that follows `each`.
     #[must_use]
     pub fn keyword(self) -> &'static str {
         TargetKind::ALL.iter().find(|(_, kind)| *kind == self).map_or("", |(word, _)| word)
     }
 }
 
-impl WhatifQuestion<'_> {
-    /// Returns the kind of target if any fault uses `kind`.
-    #[must_use]
-    pub fn target_kind(&self) -> Option<TargetKind> {
-        for (word, kind) in TargetKind::ALL {
-            let phrase = format!("each {word}");
-            if self.faults.iter().any(|fault| fault.contains(&phrase)) {
-                return Some(kind);
+/// A fault in which `each host`, `each zone` or `each master` may stand for a target.
+struct FaultTemplate<'a> {
+    text: &'a str,
+    kind: Option<TargetKind>,
+    /// The words around the places of the target.
+    parts: Vec<Vec<&'a str>>,
+}
+
+impl FaultTemplate<'_> {
+    fn parse(text: &str) -> FaultTemplate<'_> {
+        let mut template = FaultTemplate { text, kind: None, parts: Vec::new() };
+        let mut part = Vec::new();
+        let mut words = text.split_whitespace().peekable();
+        while let Some(word) = words.next() {
+            let next = TargetKind::ALL.iter().find(|(keyword, _)| words.peek() == Some(keyword));
+            match next {
+                Some(&(_, kind)) if word == "each" && template.kind.is_none_or(|it| it == kind) => {
+                    words.next();
+                    template.kind = Some(kind);
+                    template.parts.push(std::mem::take(&mut part));
+                }
+                _ => part.push(word),
             }
         }
-        None
+        template.parts.push(part);
+        template
+    }
+
+    fn fill(&self, kind: TargetKind, target: &str) -> String {
+        if self.kind != Some(kind) {
+            return self.text.to_owned();
+        }
+        self.parts.join(&target).join(" ")
+    }
+}
+
+impl WhatifQuestion<'_> {
+    /// Returns the kind of target that a fault names with `each`.
+    #[must_use]
+    pub fn target_kind(&self) -> Option<TargetKind> {
+        self.faults.iter().find_map(|fault| FaultTemplate::parse(fault).kind)
     }
 
     /// Measures the cost of a short node timeout by pausing a master for four seconds. Returns the
@@ -75,7 +105,7 @@ impl WhatifQuestion<'_> {
             TargetKind::Zone => self.zone_names(),
         };
 
-        let phrase = format!("each {}", kind.keyword());
+        let templates = Vec::from_iter(self.faults.iter().map(|text| FaultTemplate::parse(text)));
         let mut cases = Vec::new();
         for name in names {
             let target = match kind {
@@ -83,7 +113,7 @@ impl WhatifQuestion<'_> {
                 TargetKind::Host => format!("host {name}"),
                 TargetKind::Zone => format!("zone {name}"),
             };
-            let faults = self.faults.iter().map(|fault| fault.replace(&phrase, &target)).collect();
+            let faults = templates.iter().map(|template| template.fill(kind, &target)).collect();
             cases.push(Case { name, faults });
         }
         cases

@@ -171,7 +171,7 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn expect_exit(&mut self, step: &PlannedStep, node: NodeNo) {
         let is_restart =
             matches!(step.step, Step::Process(ProcessAction::Start | ProcessAction::Restart, _));
-        match step.supervisor() {
+        match step.supervisor_of(node) {
             Some(supervisor) if !is_restart => {
                 self.supervision().set_handling(node, ExitHandling::By(supervisor));
             }

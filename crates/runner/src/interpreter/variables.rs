@@ -232,7 +232,8 @@ pub fn resolve(
     let text = expanded.text.clone();
     let line = Line::expanded(expanded, planned.span.clone(), &plan.source);
     let context = Context { roster: &plan.roster, start: plan.header.start };
-    let mut step = match step::reparse(&line, &planned.step, context)? {
+    let (entry, failure_domains) = step::reparse(&line, &planned.step, context)?;
+    let mut step = match entry {
         Entry::Step { step, .. } => step,
         Entry::Input(_) => planned.step.clone(),
     };
@@ -246,7 +247,7 @@ pub fn resolve(
             input.text = template::expand(&input.text, |name| placeholders.value(name)).text;
         }
     }
-    Ok(PlannedStep { text, step, ..planned.clone() })
+    Ok(PlannedStep { text, step, failure_domains, ..planned.clone() })
 }
 
 /// The values that the placeholders of a step can refer to.

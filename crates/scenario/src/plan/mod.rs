@@ -257,8 +257,10 @@ pub struct PlannedStep {
     pub origin: StepOrigin,
     /// The rules of the container tool, if a process step was written as its command.
     pub container_rules: Option<ContainerRules>,
-    /// Whether the kubelet restarts the victims of this `kill` or `segfault`. Only a what-if
-    /// question sets this.
+    /// The nodes of each host or zone that the step names. Its other targets are named as nodes.
+    pub failure_domains: Vec<Vec<NodeNo>>,
+    /// Whether the kubelet restarts the victims of this `kill` or `segfault`, unless their host or
+    /// zone fails. Only a what-if question sets this.
     pub is_pod_crash: bool,
     pub context: LineContext,
     pub step: Step,
@@ -308,6 +310,7 @@ impl PlannedStep {
             has_runtime_placeholders: false,
             origin: StepOrigin::OwnLine,
             container_rules: None,
+            failure_domains: Vec::new(),
             is_pod_crash: false,
             context: LineContext::Independent,
             step,
@@ -329,6 +332,21 @@ impl PlannedStep {
             return Some(Supervisor::Kubelet);
         }
         self.container_rules.map(|_| Supervisor::Docker)
+    }
+
+    /// Returns true if the step names `node` by its host or zone.
+    #[must_use]
+    pub fn hits_domain_of(&self, node: NodeNo) -> bool {
+        self.failure_domains.iter().any(|domain| domain.contains(&node))
+    }
+
+    /// Returns the supervisor that reacts to the exit of `node`. A host takes its kubelet with it.
+    #[must_use]
+    pub fn supervisor_of(&self, node: NodeNo) -> Option<Supervisor> {
+        if self.is_pod_crash && self.hits_domain_of(node) {
+            return None;
+        }
+        self.supervisor()
     }
 
     #[must_use]

@@ -6,9 +6,10 @@
 use crate::condition::{Condition, fields};
 use crate::diagnostic::Diagnostic;
 use crate::pasted::programs::is_redis_command;
-use crate::step::{self, Context, Entry, Step, is_comment, words_from_verb};
+use crate::step::{self, Context, Entry, Statement, Step, is_comment, words_from_verb};
 use crate::words::{Line, Word};
 use sim_core::args;
+use sim_engine::NodeNo;
 use sim_node::clients::command;
 
 /// The commands whose arguments include the whole value that they store.
@@ -199,17 +200,22 @@ impl<'l> AmbiguousComparison<'l> {
 }
 
 /// Parses a line again once its placeholders have their values. An ambiguous name keeps the meaning
-/// that it has in `planned`.
+/// that it has in `planned`. Also returns the nodes of each host or zone that the line names.
 ///
 /// # Errors
 /// Fails if the line is not a valid step.
-pub fn reparse(line: &Line, planned: &Step, context: Context<'_>) -> Result<Entry, Diagnostic> {
+pub fn reparse(
+    line: &Line,
+    planned: &Step,
+    context: Context<'_>,
+) -> Result<(Entry, Vec<Vec<NodeNo>>), Diagnostic> {
     if let Some(condition) = planned.condition()
         && let Some(comparison) = AmbiguousComparison::find(line)
         && comparison.is_key_in(condition)
         && let Some(entry) = comparison.as_key(context)
     {
-        return Ok(entry);
+        return Ok((entry, Vec::new()));
     }
-    step::parse(line, context)
+    let (entry, remarks) = Statement::of(line.clone(), context.roster, None)?.parse(context)?;
+    Ok((entry, remarks.failure_domains))
 }

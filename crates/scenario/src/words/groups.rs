@@ -55,6 +55,7 @@ impl Cursor<'_> {
             if group.is_empty() {
                 return Err(unknown_group_error(kind, &name, self.roster));
             }
+            self.add_failure_domain(group);
             let group: Vec<_> = group.iter().map(|&node| (node, name.span.clone())).collect();
             self.reject_duplicates(&nodes, &group)?;
             nodes.extend(group);

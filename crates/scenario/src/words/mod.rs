@@ -31,9 +31,11 @@ pub struct Cursor<'a> {
     remarks: Remarks,
 }
 
-/// The messages for the user about a line that is valid.
+/// The findings about a valid line that are not part of its step.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Remarks {
+    /// The nodes of each host or zone that the line names.
+    pub(crate) failure_domains: Vec<Vec<NodeNo>>,
     /// Explains how the line was interpreted.
     pub(crate) note: Option<String>,
     pub(crate) warnings: Vec<Diagnostic>,
@@ -68,6 +70,12 @@ impl<'a> Cursor<'a> {
     pub(crate) fn merge_remarks(&mut self, other: Cursor<'_>) {
         self.add_note(other.remarks.note);
         self.remarks.warnings.extend(other.remarks.warnings);
+        self.remarks.failure_domains.extend(other.remarks.failure_domains);
+    }
+
+    /// Records that the line names `nodes` by their host or zone.
+    pub(crate) fn add_failure_domain(&mut self, nodes: &[NodeNo]) {
+        self.remarks.failure_domains.push(nodes.to_vec());
     }
 
     pub(crate) fn into_remarks(self) -> Remarks {

@@ -10,14 +10,17 @@ use crate::report::whatif::words::{
 };
 use crate::report::whatif::{WhatifReport, display_names, sides};
 use crate::trial::TrialRun;
-use crate::whatif::{FaultOutcome, NoRecoveryReason, Prediction, names, roles_at, roles_at_end};
+use crate::whatif::{
+    FaultOutcome, NoRecoveryReason, Prediction, faults, names, roles_at, roles_at_end,
+};
 use sim_analysis::trace::format::capitalize;
 use sim_analysis::trace::service_text;
 use sim_core::{Span, majority};
 use sim_engine::NodeNo;
 use sim_node::{Access, DownReason, UnavailableCause};
 use sim_runner::report::{Width, shell};
-use sim_scenario::step;
+use sim_scenario::plan::PlannedStep;
+use sim_scenario::step::{ProcessAction, Step};
 
 impl WhatifReport<'_> {
     /// Writes the `Why` paragraph, which explains the verdict from a representative run.
@@ -262,20 +265,19 @@ impl WhatifReport<'_> {
         listing: &str,
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
-        let Some(restart) = self.question.faults.iter().find(|fault| restarts_hosts(fault)) else {
-            return Ok(());
-        };
+        let mut steps = faults::steps(&self.prediction.plan);
+        let Some(restart) = steps.find(|planned| restarts_hosts(planned)) else { return Ok(()) };
 
         let text = "This only restarts the server processes. To simulate a reboot, run:";
         write_labelled(out, "Note", text)?;
-        let reboot = restart.replacen("restart", "reboot", 1);
+        let reboot = restart.text.replacen("restart", "reboot", 1);
         write_command(out, &shell::join(["sim", "whatif", listing, &reboot]))
     }
 }
 
-fn restarts_hosts(fault: &str) -> bool {
-    let words: Vec<&str> = step::words_from_verb(fault).take(2).collect();
-    matches!(words.as_slice(), ["restart", "host" | "zone"])
+fn restarts_hosts(planned: &PlannedStep) -> bool {
+    matches!(planned.step, Step::Process(ProcessAction::Restart, _))
+        && !planned.failure_domains.is_empty()
 }
 
 /// Writes the report for a cluster that cannot be simulated because some slots have no owner.

@@ -23,14 +23,14 @@ pub fn swizzle(
     let mut time = baseline.start;
     let mut isolated = Vec::new();
 
-    for node in shuffled(nodes, rng) {
+    for node in rng.shuffled(nodes) {
         let paths = paths_to_connected_peers(&open_paths, node, &isolated);
         schedule.add_on_paths(time, Fault::Cut, paths);
         isolated.push(node);
         time += interval;
     }
 
-    for node in shuffled(nodes, rng) {
+    for node in rng.shuffled(nodes) {
         isolated.retain(|&other| other != node);
         let paths = paths_to_connected_peers(&open_paths, node, &isolated);
         schedule.add_on_paths(time, Fault::heal_paths, paths);
@@ -51,14 +51,6 @@ fn paths_to_connected_peers(
         .filter(|&(from, to)| from == node || to == node)
         .filter(|(from, to)| !isolated.contains(from) && !isolated.contains(to))
         .collect()
-}
-
-fn shuffled(nodes: &[NodeNo], rng: &mut SmallRngStream) -> Vec<NodeNo> {
-    let mut order = nodes.to_vec();
-    for left in (1..order.len()).rev() {
-        order.swap(left, rng.below(left as u32 + 1) as usize);
-    }
-    order
 }
 
 #[cfg(test)]

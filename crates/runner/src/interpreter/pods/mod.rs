@@ -14,7 +14,7 @@ use crate::interpreter::output_check::OutputSource;
 use crate::interpreter::variables::is_master_with_slots;
 use crate::interpreter::{ActionProgress, Backend, status_name};
 use crate::record::{PodChange, PodEvent, RecordEvent, StepDuration};
-use sim_core::{Span, Time};
+use sim_core::{RngPurpose, Span, Time};
 use sim_engine::{Fault, NEVER, NodeNo, ProcessStatus};
 use sim_scenario::argv;
 use sim_scenario::plan::PlannedStep;
@@ -114,7 +114,7 @@ impl dyn Backend<'_> + '_ {
         self.supervise(Some(Supervisor::Kubelet));
 
         // A deletion that names its pods implies that they exist.
-        let mut nodes = pods.nodes.clone();
+        let mut nodes = self.deletion_order(step, pods);
         if pods.action != PodAction::Delete || nodes.len() == self.plan().roster.members().count() {
             nodes.retain(|&node| self.pod_exists(node));
         }
@@ -133,6 +133,25 @@ impl dyn Backend<'_> + '_ {
             }
         }
         Ok(ActionProgress::AwaitsPods)
+    }
+
+    /// Returns the pods in the order of their deletion. kubectl requests the evictions of a worker
+    /// concurrently, so chance decides which of them a disruption budget admits first.
+    fn deletion_order(&self, step: &PlannedStep, pods: &PodStep) -> Vec<NodeNo> {
+        let mut order = pods.nodes.clone();
+        let has_budget = pods.options.is_sequential || pods.options.budget.is_some();
+        if pods.action != PodAction::Drain || !has_budget {
+            return order;
+        }
+
+        let mut rng = self.script().seed.small_stream(RngPurpose::Eviction, self.now().0, 0);
+        for worker in &step.failure_domains {
+            let places = order.iter_mut().filter(|node| worker.contains(node));
+            for (place, node) in places.zip(rng.shuffled(worker)) {
+                *place = node;
+            }
+        }
+        order
     }
 
     /// Gives every shard the size that takes `loading` to load, unless an earlier step has done so.

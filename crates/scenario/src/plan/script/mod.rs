@@ -324,7 +324,7 @@ impl StepReader<'_, '_> {
         };
         self.earlier_lines.push(line.text.clone());
 
-        let mut entry = parsed?;
+        let (mut entry, failure_domains) = parsed?;
         if has_runtime_placeholders {
             statement.add_piped_input(&mut entry);
         }
@@ -343,6 +343,7 @@ impl StepReader<'_, '_> {
                 after,
                 has_runtime_placeholders,
                 container_rules,
+                failure_domains,
                 context,
                 ..planned
             },
@@ -399,7 +400,7 @@ impl StepReader<'_, '_> {
     }
 
     /// Parses a statement, and records any remarks about its meaning.
-    fn parse(&mut self, statement: &Statement) -> Result<Entry, Diagnostic> {
+    fn parse(&mut self, statement: &Statement) -> Result<(Entry, Vec<Vec<NodeNo>>), Diagnostic> {
         let context = self.context;
         if let Some(comparison) = AmbiguousComparison::find(&statement.line) {
             let writes = self.collect_writes();
@@ -407,14 +408,14 @@ impl StepReader<'_, '_> {
                 comparison.resolve(&writes.earlier, &writes.all, context)
             {
                 self.reader.warnings.push(warning);
-                return Ok(entry);
+                return Ok((entry, Vec::new()));
             }
         }
 
         let (entry, remarks) = statement.parse(context)?;
         self.reader.note(remarks.note);
         self.reader.warnings.extend(remarks.warnings);
-        Ok(entry)
+        Ok((entry, remarks.failure_domains))
     }
 
     /// Returns the script's writes, after searching the lines that were read since the last call.

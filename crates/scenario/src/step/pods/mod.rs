@@ -19,7 +19,7 @@ use sim_engine::NodeNo;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodStep {
     pub action: PodAction,
-    /// The pods, in the order in which they are deleted.
+    /// The pods, in the order in which they are deleted. A drain shuffles those of each worker.
     pub nodes: Vec<NodeNo>,
     pub options: PodOptions,
     /// False for `delete --wait=false`, after which the script continues at once.
@@ -174,6 +174,9 @@ fn parse_target(
     };
     if !group.is_empty() {
         cursor.take("a group of pods")?;
+        if action == PodAction::Drain {
+            cursor.add_failure_domain(&group);
+        }
         return Ok(group.into_iter().map(|node| (node, word.span.clone())).collect());
     }
 
