@@ -16,12 +16,11 @@ fn question(fault: &str) -> WhatifQuestion<'static> {
     WhatifQuestion {
         cluster: draft::cluster("nodes.txt", include_bytes!("../examples/nodes.txt")).unwrap(),
         faults: vec![fault.to_owned()],
-        redis_conf: None,
-        zones: Vec::new(),
+        settings: sim_scenario::capture::CapturedSettings::default(),
         overrides: Vec::new(),
-        rate: 200,
+        rate: Some(200),
         runs: 10,
-        files: &|_| Err(String::new()),
+        files: &sim_scenario::NO_FILES,
     }
 }
 

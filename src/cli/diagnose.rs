@@ -4,38 +4,33 @@ use std::io;
 
 use crate::cli::args::{DiagnoseArgs, DiagnoseFormat};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::existing;
+use crate::cli::existing::{invalid_version, invalid_zones, parse_zones, print_settings};
 use crate::cli::input::warn;
+use crate::cli::inputs::Inputs;
 use crate::cli::load::print_notes;
 use crate::cli::progress::Progress;
-use sim_advice::diagnosis::{Diagnosis, Excerpt, Staleness};
+use sim_advice::diagnosis::{Diagnosed, Diagnosis, Excerpt, Staleness};
 use sim_advice::incident::{FailoverOutcome, LogAnalysis};
 use sim_advice::report::diagnosis::{DiagnosisReport, excerpt};
-use sim_scenario::draft;
-use sim_scenario::listing::ListingError;
+use sim_core::Version;
 
-enum DiagnosisInput {
-    Complete(Box<Diagnosis>),
-    Partial(Excerpt),
-}
+/// Applies `--zone`, `--as` and the captured settings.
+fn configure(diagnosis: &mut Diagnosis, inputs: &Inputs, args: &DiagnoseArgs) -> CliResult<()> {
+    diagnosis.set_zones(&parse_zones(&args.capture.zone)?).map_err(invalid_zones)?;
 
-/// Reads a whole cluster or, failing that, the symptoms in the texts.
-fn read(texts: &[(usize, &str)]) -> Result<DiagnosisInput, Vec<ListingError>> {
-    match Diagnosis::read(texts) {
-        Ok(diagnosis) => match Excerpt::from_inconsistent_merge(texts, &diagnosis) {
-            Some(excerpt) => Ok(DiagnosisInput::Partial(excerpt)),
-            None => Ok(DiagnosisInput::Complete(Box::new(diagnosis))),
-        },
-        Err(errors) => {
-            let excerpt = errors.first().and_then(|error| Excerpt::read(texts, error));
-            excerpt.map(DiagnosisInput::Partial).ok_or(errors)
-        }
+    let mut version = None;
+    if let Some(text) = &args.version {
+        let resolved = Version::resolve(text).map_err(|error| invalid_version(text, error))?;
+        print_notes(resolved.note.as_slice());
+        version = Some(resolved.name);
     }
-}
 
-/// Returns true if [`diagnose_listings`] would print a report for the texts.
-pub(super) fn can_report(texts: &[(usize, &str)]) -> bool {
-    read(texts).is_ok()
+    let settings = inputs.capture.settings(diagnosis.cluster());
+    let plan = sim_scenario::load_with_settings(&settings, version, &inputs.imports)
+        .map_err(CliError::InvalidScenario)?;
+    print_settings(&plan, inputs);
+    diagnosis.set_settings(&plan, &settings);
+    Ok(())
 }
 
 /// Adds evidence from the logs to `diagnosis`: whether they contain warnings, and whether the last
@@ -62,18 +57,25 @@ fn add_log_evidence(diagnosis: &mut Diagnosis, logs: &LogAnalysis) {
     }
 }
 
-/// Diagnoses the listings in `files`, which are pairs of a name and a text.
 pub(super) fn diagnose_listings(
-    files: &[(String, Vec<u8>)],
+    inputs: &Inputs,
     logs: Option<&LogAnalysis>,
     args: &DiagnoseArgs,
     out: &mut dyn io::Write,
 ) -> CliResult {
-    let mut diagnosis = match draft::read_all(files, read).map_err(CliError::InvalidScenario)? {
-        DiagnosisInput::Complete(diagnosis) => diagnosis,
-        DiagnosisInput::Partial(partial) => return report_excerpt(&partial, args, out),
-    };
-    existing::configure(&mut diagnosis, args, files)?;
+    let capture = &inputs.capture;
+    let diagnosed = Diagnosed::read(capture);
+    let mut diagnosis =
+        match diagnosed.map_err(|errors| CliError::InvalidScenario(capture.rejected(errors)))? {
+            Diagnosed::Complete(diagnosis) => diagnosis,
+            Diagnosed::Partial(partial) => {
+                if capture.has_settings() || !args.capture.zone.is_empty() {
+                    warn("settings and `--zone` need a complete listing, and were ignored");
+                }
+                return report_excerpt(&partial, args, out);
+            }
+        };
+    configure(&mut diagnosis, inputs, args)?;
     if let Some(logs) = logs {
         add_log_evidence(&mut diagnosis, logs);
     }
@@ -92,9 +94,6 @@ pub(super) fn diagnose_listings(
 }
 
 fn report_excerpt(partial: &Excerpt, args: &DiagnoseArgs, out: &mut dyn io::Write) -> CliResult {
-    if args.config.is_some() || !args.zone.is_empty() {
-        warn("`--config` and `--zone` need a complete listing, and were ignored");
-    }
     match args.format {
         DiagnoseFormat::Text => excerpt::write_text(partial, out)?,
         DiagnoseFormat::Json => excerpt::write_json(partial, out)?,

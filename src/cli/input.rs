@@ -5,7 +5,6 @@
 //! [`output`](super::output) can refuse to overwrite it. Both rules use process-wide state, so they
 //! apply to new commands automatically.
 
-use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
@@ -114,7 +113,6 @@ pub(super) fn print_once(text: &str) {
 #[derive(Debug)]
 pub(super) struct ScenarioFiles {
     directory: PathBuf,
-    has_read_outside: Cell<bool>,
 }
 
 impl ScenarioFiles {
@@ -124,11 +122,13 @@ impl ScenarioFiles {
         let directory = scenario.parent().filter(|parent| !parent.as_os_str().is_empty());
         let directory = directory.unwrap_or(Path::new("."));
         let directory = fs::canonicalize(directory).unwrap_or_else(|_| directory.to_owned());
-        ScenarioFiles { directory, has_read_outside: Cell::new(false) }
+        ScenarioFiles { directory }
     }
 
-    pub(super) fn has_read_outside(&self) -> bool {
-        self.has_read_outside.get()
+    /// Returns true if a file exists inside the directory.
+    pub(super) fn has(&self, name: &str) -> bool {
+        let path = self.locate(name);
+        path.exists() && self.contains(&path)
     }
 
     /// Resolves a file name to a path.
@@ -188,7 +188,6 @@ impl FileSource for ScenarioFiles {
         }
 
         if !self.contains(&path) {
-            self.has_read_outside.set(true);
             note(&format!(
                 "reading {name}, which is outside the scenario's directory (`--deny-outside-files` forbids this)"
             ));

@@ -12,8 +12,9 @@ use crate::cli::warnings::print_warnings;
 use sim_analysis::sweep::Seeds;
 use sim_runner::report::shell;
 use sim_runner::warnings::ScenarioWarnings;
+use sim_scenario::capture::is_scenario;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::listing::{self, ListingErrorKind};
+use sim_scenario::listing::{ListingErrorKind, ListingUse, Listings};
 use sim_scenario::plan::recording::revision_note;
 use sim_scenario::plan::{Plan, ServerChoice};
 use sim_scenario::step_lines::STEP_BYTES_MAX;
@@ -120,7 +121,7 @@ pub(super) fn is_listing(text: &[u8]) -> bool {
     if is_scenario(&text) {
         return false;
     }
-    let (listings, _) = listing::fragments(&[(0, &text)]);
+    let (listings, _) = Listings::read(&[(0, &text)]).fragments();
     listings.iter().any(|listing| !listing.entries.is_empty()) && !is_valid_scenario(&text)
 }
 
@@ -132,20 +133,10 @@ pub(super) fn is_failed_listing(text: &[u8]) -> bool {
     if is_scenario(&text) {
         return false;
     }
-    let errors = listing::read_for_analysis(&text).err().unwrap_or_default();
+    let errors =
+        Listings::read(&[(0, &text)]).cluster(ListingUse::Analysis).err().unwrap_or_default();
     errors.iter().any(|error| !matches!(error.problem, Empty | NoNodes | NoNode))
         && !is_valid_scenario(&text)
-}
-
-/// Returns true for valid TOML, and for a damaged scenario, which may contain a listing.
-fn is_scenario(text: &str) -> bool {
-    let starts_with_key = |line: &str| {
-        let line = line.trim_start_matches(['[', ' ', '\t']);
-        let Some((key, _)) = line.split_once(['=', ']']) else { return false };
-        let table = key.split('.').next().unwrap_or(key);
-        ["cluster", "script", "steps"].contains(&table.trim_end())
-    };
-    text.parse::<toml::Table>().is_ok() || text.lines().any(starts_with_key)
 }
 
 /// Returns true for valid steps, which may quote the lines of a listing or an error reply.
@@ -246,12 +237,4 @@ pub(super) fn pipe_hint(path: &Path) -> Option<String> {
     let printer = if text.contains('\\') { "printf '%s\\n'" } else { "echo" };
     let steps = shell::quote(text);
     Some(format!("steps are read from a file or standard input: `{printer} {steps} | sim run -`"))
-}
-
-/// Reads CLUSTER NODES output from a file or standard input.
-pub(super) fn listing(path: &Path) -> CliResult<Vec<u8>> {
-    read(path).map_err(|error| {
-        let hint = "expected a file with the output of `redis-cli cluster nodes`, or `-` for standard input";
-        CliError::Read { name: name(path), error, hint: hint.to_owned() }
-    })
 }

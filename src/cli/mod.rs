@@ -14,6 +14,7 @@ mod existing;
 mod fuzz;
 mod graph;
 mod input;
+mod inputs;
 mod jobs;
 mod lesson;
 mod load;

@@ -2,31 +2,30 @@
 
 use std::ffi::OsString;
 use std::io;
+use std::path::{Path, PathBuf};
 
 use crate::cli::args::{WhatifArgs, WhatifFormat, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure};
-use crate::cli::existing::{self, ConfigFile};
+use crate::cli::existing;
 use crate::cli::input::{note, warn};
+use crate::cli::inputs::Inputs;
 use crate::cli::jobs;
-use crate::cli::load::{hide_in_overrides, name, print_notes};
+use crate::cli::load::{hide_in_overrides, name};
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::terminal::width;
 use crate::cli::vary::{parse_vary, without_each_rule};
 use sim_advice::diagnosis::Diagnosis;
-use sim_advice::report::diagnosis::{PossibleOutage, concerns, placement};
+use sim_advice::report::diagnosis::{PossibleOutage, concerns};
 use sim_advice::report::whatif::{
     CaseTable, NODE_TIMEOUT, RULES, VariedSettingTable, WhatifCaseResult, WhatifReport, csv,
     is_already_down, json, write_already_down, write_possible_outage,
 };
-use sim_advice::settings::SettingsNotes;
 use sim_advice::trial::TrialRunner;
 use sim_advice::whatif::{Prediction, TargetKind, WhatifQuestion, group_arguments, stalled_runs};
 use sim_core::Rule;
 use sim_runner::report::shell;
-use sim_scenario::diagnostic::Rejected;
-use sim_scenario::listing::read_files_for_analysis;
 use sim_scenario::step::is_kubectl_flag;
-use sim_scenario::{FileSource, draft};
+use sim_scenario::steps_only;
 
 /// The default number of runs.
 const RUNS: u32 = 100;
@@ -40,46 +39,41 @@ pub(super) fn run(
     err: &mut dyn io::Write,
 ) -> CliResult {
     reject_seed_override(args)?;
-    let files = existing::read_files(&args.nodes, &args.with)?;
-    let config = ConfigFile::read(args.config.as_deref(), &args.nodes)?;
-
-    let mut cluster = match draft::read_all(&files, read_files_for_analysis) {
+    let (paths, faults) = split_arguments(args)?;
+    let inputs = Inputs::read(&paths, &args.capture)?;
+    let cluster = match inputs.cluster(&args.capture) {
         Ok(cluster) => cluster,
-        Err(rejected) => return report_unusable_listing(args, &files, rejected, out),
+        Err(error) => return report_unusable_listing(args, &inputs, error, out),
     };
-    if let Some(outage) = existing::possible_outage(&files, &cluster) {
+    if let Some(outage) = inputs.possible_outage(&cluster) {
         return report_possible_outage(args, &outage, out);
     }
+    existing::print_assumptions(&cluster);
 
-    // Detect the version from the inputs only if no option selects it.
-    let version = if has_version_option(args) {
-        args.version.as_deref()
-    } else {
-        Some(config.version(&files))
-    };
-    cluster.deployment.chart = config.pods;
-    print_notes(&cluster.notes);
-    print_notes(&placement::caveats(&cluster));
-
+    let version = args.version.as_deref().map(version_key);
     let mut question = WhatifQuestion {
+        settings: inputs.capture.settings(&cluster),
         cluster,
-        faults: group_arguments(&args.faults),
-        redis_conf: config.name.clone(),
-        zones: existing::parse_zones(&args.zone)?,
-        overrides: args.set.iter().cloned().chain(version.map(version_key)).collect(),
+        faults: group_arguments(faults),
+        overrides: args.set.iter().cloned().chain(version).collect(),
         rate: args.rate,
         runs: args.runs.unwrap_or(RUNS),
-        files: &|name: &str| FileSource::read(&config, name),
+        files: &inputs.imports,
     };
     let has_many_cases = args.without_each || question.target_kind().is_some();
     if args.runs.is_none() && has_many_cases {
         question.runs = RUNS_PER_CASE;
     }
     let pool = jobs::pool(&args.jobs)?;
-    check_settings(&question, &config)?;
+    // An error is reported later. The settings may become valid once the `--vary` values are applied.
+    if let Ok(plan) = question.cluster_plan() {
+        existing::print_settings(&plan, &inputs);
+    }
 
     // Point out the problems that are not simulated, but keep them out of CSV and JSON.
-    if let Ok(diagnosis) = draft::read_all(&files, Diagnosis::read) {
+    if !question.settings.is_scenario
+        && let Ok(diagnosis) = Diagnosis::read(&inputs.capture)
+    {
         if args.format == WhatifFormat::Text {
             concerns::write_unsimulated(&diagnosis, out)?;
         } else {
@@ -87,25 +81,48 @@ pub(super) fn run(
         }
     }
 
-    WhatifRun { args, question: &question, pool: &pool, settings: &config.notes }.predict(out, err)
+    WhatifRun { args, paths: &paths, question: &question, pool: &pool }.predict(out, err)
+}
+
+/// Divides the arguments into the files and the faults that follow them.
+fn split_arguments(args: &WhatifArgs) -> CliResult<(Vec<PathBuf>, &[String])> {
+    let words = &args.files_and_faults;
+    let names = words.iter().take_while(|word| is_file_name(word)).count();
+    // A file may have the name of a verb, such as `info` or `kill`. The last verb then starts the faults.
+    let last_verb =
+        words.iter().take(names + 1).rposition(|word| steps_only::starts_with_verb(word));
+    let (files, faults) = words.split_at(last_verb.unwrap_or(names));
+    if faults.is_empty() {
+        let hint = "name one after the files, such as `kill each host`";
+        return Err(CliError::usage("there is no fault to simulate", hint));
+    }
+    let paths = std::iter::once(args.file.clone()).chain(files.iter().map(PathBuf::from));
+    Ok((paths.collect(), faults))
+}
+
+/// A name with a dot or a slash also counts if there is no such file, so that a typo gets that error.
+fn is_file_name(word: &str) -> bool {
+    let is_path = word.contains(['.', '/']) && !word.contains(' ');
+    word == "-" || Path::new(word).exists() || (is_path && !word.starts_with(char::is_numeric))
 }
 
 /// Reports that the cluster is already down if it is. Otherwise returns the listing's errors.
 fn report_unusable_listing(
     args: &WhatifArgs,
-    files: &[(String, Vec<u8>)],
-    rejected: Box<Rejected>,
+    inputs: &Inputs,
+    error: CliError,
     out: &mut dyn io::Write,
 ) -> CliResult {
     if args.format == WhatifFormat::Text
-        && let Ok(diagnosis) = draft::read_all(files, Diagnosis::read)
+        && matches!(error, CliError::InvalidScenario(_))
+        && let Ok(diagnosis) = Diagnosis::read(&inputs.capture)
     {
         let has_reported = write_already_down(&diagnosis, width(), out)?;
         if has_reported {
             return Ok(ExitStatus::Success);
         }
     }
-    Err(CliError::InvalidScenario(rejected))
+    Err(error)
 }
 
 /// Reports that the cluster may be down. JSON and CSV get an error, since a record needs figures.
@@ -115,30 +132,10 @@ fn report_possible_outage(
     out: &mut dyn io::Write,
 ) -> CliResult {
     if args.format != WhatifFormat::Text {
-        return Err(existing::possible_outage_error(&args.nodes, outage));
+        return Err(existing::possible_outage_error(&args.file, outage));
     }
     write_possible_outage(outage, width(), out)?;
     Ok(ExitStatus::Success)
-}
-
-fn check_settings(question: &WhatifQuestion<'_>, config: &ConfigFile) -> CliResult<()> {
-    match question.settings(config) {
-        Ok(plan) => config.print_diagnostics(&plan),
-        // Report this error now, because later error messages could quote the contents of a file
-        // outside the scenario's directory.
-        Err(rejected) if config.directory.has_read_outside() => {
-            return Err(CliError::InvalidScenario(rejected));
-        }
-        // Ignore the error for now. The settings may become valid once the `--vary` values are
-        // applied.
-        Err(_) => {}
-    }
-
-    question.check_credentials().map_err(|error| {
-        let hint = "set `masterauth` on every node; if it is already set elsewhere, add \
-            `--set config.masterauth=yes`";
-        CliError::usage(error.to_string(), hint)
-    })
 }
 
 /// Prefixes the flags of an unquoted kubectl command with a space, so that they are parsed as words
@@ -162,11 +159,6 @@ pub(super) fn with_kubectl_flags(mut args: Vec<OsString>) -> Vec<OsString> {
     args
 }
 
-/// Returns true if `--as`, `--set` or `--vary` selects the version.
-fn has_version_option(args: &WhatifArgs) -> bool {
-    args.version.is_some() || find_override(args, "cluster.version").is_some()
-}
-
 /// Returns the first `KEY=VALUE` of `--set` or `--vary` that has this key.
 fn find_override<'a>(args: &'a WhatifArgs, key: &str) -> Option<&'a String> {
     let mut pairs = args.set.iter().chain(&args.vary);
@@ -186,7 +178,7 @@ struct WhatifRun<'a> {
     args: &'a WhatifArgs,
     question: &'a WhatifQuestion<'a>,
     pool: &'a rayon::ThreadPool,
-    settings: &'a SettingsNotes,
+    paths: &'a [PathBuf],
 }
 
 impl WhatifRun<'_> {
@@ -199,16 +191,11 @@ impl WhatifRun<'_> {
     ) -> T {
         note_slow_build_for(all.unwrap_or(usize::MAX));
         let progress = Progress::start(move |done| match all {
-            // An unknown size of the data adds runs.
+            // The ends of unknown facts add runs.
             Some(all) if done as usize <= all => format!("{done} of {all} runs"),
             _ => format!("{done} runs"),
         });
         answer(&TrialRunner { pool: self.pool, on_run_done: &|| progress.increment() })
-    }
-
-    fn add_settings_notes(&self, prediction: &mut Prediction) {
-        prediction.settings =
-            self.settings.with_ignored_directives(&prediction.plan, &self.question.cluster);
     }
 
     /// Simulates the single case or the comparison that the arguments describe.
@@ -236,7 +223,6 @@ impl WhatifRun<'_> {
         let mut prediction = self
             .with_progress(Some(runs), |runner| self.question.predict_without_advice(runner))
             .map_err(CliError::InvalidScenario)?;
-        self.add_settings_notes(&mut prediction);
         let status = print_run_failure(&prediction, err);
         if status != ExitStatus::Success {
             return Ok(status);
@@ -254,7 +240,7 @@ impl WhatifRun<'_> {
             return self.write_records(&[result], out);
         }
         let report = WhatifReport { question: self.question, prediction: &prediction };
-        report.write_text_for_listing(&name(&self.args.nodes), width(), out)?;
+        report.write_text_for_inputs(&self.quoted_inputs(), width(), out)?;
         Ok(ExitStatus::Success)
     }
 
@@ -293,14 +279,13 @@ impl WhatifRun<'_> {
     /// Prints the results, unless a run has failed. `write_table` renders the text format.
     fn print_all(
         &self,
-        results: &mut [WhatifCaseResult],
+        results: &[WhatifCaseResult],
         out: &mut dyn io::Write,
         err: &mut dyn io::Write,
         write_table: impl FnOnce(&[WhatifCaseResult], &mut dyn io::Write) -> io::Result<()>,
     ) -> CliResult {
         let mut worst_status = ExitStatus::Success;
-        for case in results.iter_mut() {
-            self.add_settings_notes(&mut case.prediction);
+        for case in results {
             let status = print_run_failure(&case.prediction, err);
             worst_status = worst_status.max(status);
         }
@@ -338,12 +323,11 @@ impl WhatifRun<'_> {
             results.push(WhatifCaseResult { name: case.name.clone(), prediction });
         }
 
-        self.print_all(&mut results, out, err, |results, out| {
+        self.print_all(&results, out, err, |results, out| {
             // The table suggests a command to run next.
             let inputs = self.quoted_inputs();
             let example = if is_already_down(results) {
-                // `sim diagnose` takes all files as positional arguments.
-                format!("sim diagnose {}", inputs.replace(" --with ", " "))
+                format!("sim diagnose {inputs}")
             } else {
                 let worst = &cases[worst_case(results)];
                 format!("sim whatif {inputs} {}", shell::join(&worst.faults))
@@ -352,13 +336,10 @@ impl WhatifRun<'_> {
         })
     }
 
-    /// Returns the listing and the `--with` options, quoted for a shell.
+    /// Returns the arguments that describe the cluster, quoted for a shell.
     fn quoted_inputs(&self) -> String {
-        let mut inputs = shell::quote(&name(&self.args.nodes));
-        for path in &self.args.with {
-            inputs += &format!(" --with {}", shell::quote(&name(path)));
-        }
-        inputs
+        let files = self.paths.iter().map(|path| name(path));
+        shell::join(Vec::from_iter(files.chain(self.args.capture.words())))
     }
 
     /// Runs `--vary`.
@@ -405,8 +386,8 @@ impl WhatifRun<'_> {
         out: &mut dyn io::Write,
         err: &mut dyn io::Write,
     ) -> CliResult {
-        let mut results = self.simulate_all(questions)?;
-        self.print_all(&mut results, out, err, |results, out| {
+        let results = self.simulate_all(questions)?;
+        self.print_all(&results, out, err, |results, out| {
             // A short node timeout has a cost: a master that only stalls may be replaced.
             let stall_failovers = self.with_progress(None, |runner| {
                 if key != NODE_TIMEOUT {
@@ -434,7 +415,15 @@ fn worst_case(results: &[WhatifCaseResult]) -> usize {
 /// Prints the caveats for which CSV has no columns.
 fn warn_about_csv(tried: &[WhatifCaseResult]) {
     for name in tried.iter().take(1).flat_map(|case| &case.prediction.settings.unrecognised) {
-        warn(&format!("not understood in --config: {name}"));
+        warn(&format!("not understood in the settings: {name}"));
+    }
+    for case in tried {
+        for variant in case.prediction.open_questions() {
+            warn(&format!(
+                "{}: the figures are for {} (see --format json)",
+                case.name, variant.usual
+            ));
+        }
     }
     for case in tried.iter().filter(|case| stalled_runs(&case.prediction.trial) > 0) {
         warn(&format!("{}: the replacement of the pods stalls", case.name));

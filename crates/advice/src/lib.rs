@@ -2,7 +2,7 @@
 //!
 //! [`whatif`] predicts the effect of a fault on an existing cluster. [`diagnosis`] finds the problems in
 //! CLUSTER NODES output, and [`incident`] those in server logs. Both kinds of advice are tested in a
-//! simulated [`trial`] before the [`report`] shows them. [`settings`] converts the user's configuration.
+//! simulated [`trial`] before the [`report`] shows them.
 
 pub mod diagnosis;
 pub mod incident;
@@ -13,4 +13,5 @@ mod start;
 pub mod trial;
 pub mod whatif;
 
-pub use crate::start::{CredentialError, Credentials, StartingState};
+pub use crate::remedy::master_access;
+pub use crate::start::is_down_at_start;

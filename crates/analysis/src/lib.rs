@@ -39,3 +39,4 @@ pub mod server_log;
 pub mod sweep;
 pub mod trace;
 pub mod traffic;
+pub mod unknowns;

@@ -1,21 +1,30 @@
 //! Generates a starter scenario from an existing cluster, with a script that kills one master.
 
-use crate::diagnostic::Rejected;
-use crate::listing::{self, ListedCluster, ListedNode, ListingError};
-use crate::located::Located;
-use crate::plan::listing_diagnostics;
-use crate::source::Source;
+use std::fmt::Write as _;
+
+use serde::Serialize;
+
+use crate::capture::{CapturedSettings, InputFile};
+use crate::diagnostic::{Diagnostic, Rejected};
+use crate::existing::{ExistingCluster, read_capture, stated_text};
+use crate::facts::Provenance;
+use crate::file::{ClusterTable, Directive, Directives, ScenarioFile};
+use crate::imports::CredentialUse;
+use crate::listing::{Link, ListedCluster, ListedNode, ListingUse};
+use crate::plan::Plan;
+use crate::text;
 use crate::units::plural;
-use crate::{reject, text};
 use sim_core::majority;
+use sim_node::ByteSize;
+use sim_node::config::Config;
 
 /// Parses the contents of a file as CLUSTER NODES output.
 ///
 /// # Errors
 /// Fails if the listing is invalid or incomplete.
 pub fn cluster(name: &str, bytes: &[u8]) -> Result<ListedCluster, Box<Rejected>> {
-    let files = [(name.to_owned(), bytes.to_vec())];
-    read_all(&files, |texts| listing::read(texts[0].1))
+    read_capture(&[InputFile::new(name, bytes)], &crate::NO_FILES)?
+        .cluster_for(ListingUse::Scenario)
 }
 
 /// Returns the text of [`text::decode`], for callers that tolerate encoding errors.
@@ -24,101 +33,153 @@ pub fn decode(bytes: &[u8]) -> String {
     text::decode(bytes).0
 }
 
-/// Decodes `files`, passes them to `read`, and converts any errors to diagnostics. The `read`
-/// callback receives each file's text together with its offset in the combined source.
+/// A generated scenario, and the plan of its cluster, which has the notes on the capture.
+#[derive(Debug)]
+pub struct Draft {
+    pub text: String,
+    pub plan: Plan,
+}
+
+/// Generates a scenario that has everything that is known about a cluster, except for its passwords.
 ///
 /// # Errors
-/// Fails if a file has no usable text, or if the `read` callback fails.
-pub fn read_all<T>(
-    files: &[(String, Vec<u8>)],
-    read: impl FnOnce(&[(usize, &str)]) -> Result<T, Vec<ListingError>>,
-) -> Result<T, Box<Rejected>> {
-    let texts: Vec<_> = files.iter().map(|(_, bytes)| text::decode(bytes)).collect();
-
-    // Combine the files into one source, in which the first is the main file.
-    let mut source = Source::new("", "");
-    let mut texts_with_offsets = Vec::new();
-    let mut encoding_errors = Vec::new();
-    for ((name, _), (text, encoding_error)) in files.iter().zip(&texts) {
-        let mut offset = 0;
-        if texts_with_offsets.is_empty() {
-            source = Source::new(name, text);
-        } else {
-            offset = source.add(name, text);
-        }
-        texts_with_offsets.push((offset, text.as_str()));
-
-        if let Some(mut error) = encoding_error.clone() {
-            error.span = offset + error.span.start..offset + error.span.end;
-            if text.is_empty() {
-                return reject(source, vec![error]);
-            }
-            encoding_errors.push(error);
-        }
-    }
-
-    read(&texts_with_offsets).or_else(|errors| {
-        // Offsets are relative to the start of the first file.
-        let start_of_source = Located { span: 0..0, value: String::new() };
-        // Invalid bytes are harmless in the text around a listing, but may be why it was rejected.
-        encoding_errors.extend(listing_diagnostics(&start_of_source, errors));
-        reject(source, encoding_errors)
-    })
-}
-
-/// Generates a scenario from a file that contains CLUSTER NODES output.
-///
-/// # Errors
-/// Fails if the listing is invalid or incomplete.
-pub fn from_listing(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
-    cluster(name, bytes).map(|cluster| generate(&cluster))
-}
-
-/// Generates a scenario for `cluster`.
-#[must_use]
-fn generate(cluster: &ListedCluster) -> String {
-    generate_with_version(cluster, None)
-}
-
-/// Generates a scenario for `cluster` whose nodes run `version`.
-#[must_use]
-pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> String {
-    let version_line = version.map_or_else(String::new, |version| {
-        format!("version = \"{version}\" # see `sim versions` for the choices\n")
-    });
-    let nodes = &cluster.nodes;
-    let masters = nodes.iter().filter(|node| node.slots().is_some()).count();
-    let hosts = cluster.machines();
-    let counts = format!("{}, {}", plural(nodes.len(), "node"), plural(hosts.len(), "host"));
+/// Fails if the settings are invalid.
+pub fn generate(existing: ExistingCluster<'_>) -> Result<Draft, Box<Rejected>> {
+    let ExistingCluster { cluster, settings, .. } = existing;
+    let plan = existing.load_without_passwords(&settings.stated, &[])?;
+    let Some(file) = existing.embed_with(settings.stated.clone(), CredentialUse::Skip) else {
+        let error = Diagnostic::new("a file of the settings has changed", 0..0, "try again");
+        return crate::reject(plan.source, vec![error]);
+    };
 
     let (title, steps) = match victim(cluster) {
         Some((victim, observer)) => {
             let title = format!("Failover after {} is killed", victim.display_name());
             (title, failover(cluster, victim, observer))
         }
-        None => ("Current state of the cluster".to_owned(), inspection_steps(nodes)),
+        None => ("Current state of the cluster".to_owned(), inspection_steps(&cluster.nodes)),
     };
-    let steps = steps.join("\n");
-    let data = cluster.data().toml_after_config();
 
-    format!(
-        "# Generated from CLUSTER NODES: {masters} masters with slots, {counts}.\n\
-         # Run this scenario with `sim run FILE`.\n\
-         title = \"{title}\"\n\
-         seed  = 1 # try other seeds with `sim run FILE --seed 2`\n\n\
-         [config] # redis.conf directives for all nodes; adjust these to match your cluster\n\
-         cluster-node-timeout = 15000\n{data}\n\
-         [cluster] # each master is followed by its replicas\n\
-         {version_line}\
-         nodes = '''\n{}'''\n\n\
-         [test] # `sim test` omits node IDs, times and counters\n\
-         stable = true\n\
-         deny-warnings = true # fail for every kind of warning, also in `sim run`\n\n\
-         [script] # shell commands, faults and assertions\n\
+    let mut text = heading(cluster, settings, &plan);
+    text +=
+        &format!("title = \"{title}\"\nseed  = 1 # try other seeds with `sim run FILE --seed 2`\n");
+    text += &config_table(&file, &plan);
+    text += &data_table(&file, &plan);
+    text += &cluster_table(&file, cluster);
+    text += &other_tables(&file);
+    text += "\n[test] # `sim test` omits node IDs, times and counters\nstable = true\n\
+             deny-warnings = true # fail for every kind of warning, also in `sim run`\n";
+    text += &keys(&file.test);
+    text += &format!(
+        "\n[script] # shell commands, faults and assertions\n\
          auto-wait = true # the cluster settles after each fault or operation, unless a wait follows\n\
-         steps = '''\n{steps}\n'''\n",
-        cluster
-    )
+         steps = '''\n{}\n'''\n",
+        steps.join("\n")
+    );
+    Ok(Draft { text, plan })
+}
+
+/// Serialises the keys of a table.
+fn keys(table: &impl Serialize) -> String {
+    // Only an absent table fails, since the loader has left each directive once.
+    toml::to_string(table).unwrap_or_default()
+}
+
+fn heading(cluster: &ListedCluster, settings: &CapturedSettings, plan: &Plan) -> String {
+    let masters = cluster.slot_owners().count();
+    let nodes = plural(cluster.nodes.len(), "node");
+    let hosts = plural(cluster.machines().len(), "host");
+    let mut text = format!(
+        "# Generated from CLUSTER NODES: {masters} masters with slots, {nodes}, {hosts}.\n\
+         # Run this scenario with `sim run FILE`.\n"
+    );
+
+    if plan.facts.credentials.has_password {
+        text += "# The passwords are left out.\n";
+    }
+    for name in settings.caveats.unrecognised.iter().chain(&plan.unknown_directives) {
+        let _ = writeln!(text, "# Not understood: {}", name.replace(char::is_control, " "));
+    }
+    text
+}
+
+/// Writes `[config]`, with the usual value of each directive that can change a verdict and is unknown.
+fn config_table(file: &ScenarioFile, plan: &Plan) -> String {
+    let mut text =
+        "\n[config] # redis.conf directives for all nodes; adjust these to match your cluster\n"
+            .to_owned();
+    let defaults = Config::for_version(plan.version());
+    let default_line = |name: &str| {
+        let directive = Directive::new(name, defaults.get(name).unwrap_or_default());
+        keys(&Directives(vec![directive])).trim_end().to_owned()
+    };
+    if file.config.last("cluster-node-timeout").is_none() {
+        let _ = writeln!(text, "{}", default_line("cluster-node-timeout"));
+    }
+    text += &keys(&file.config);
+
+    for (name, fact) in [("save", plan.facts.save_points), ("appendonly", plan.facts.aof)] {
+        if fact == Provenance::Unknown {
+            let _ = writeln!(text, "{} # unknown; see `config get {name}`", default_line(name));
+        }
+    }
+    if plan.facts.buffer_limit == Provenance::Unknown {
+        text +=
+            "client-output-buffer-limit = \"replica 256mb 64mb 60\" # unknown; see `config get`\n";
+    }
+    text
+}
+
+/// Writes `[data]`, with the usual value of each figure that can change a verdict and is unknown.
+fn data_table(file: &ScenarioFile, plan: &Plan) -> String {
+    let mut text = format!("\n[data] # per shard; see `sim help data`\n{}", keys(&file.data));
+    if plan.facts.size == Provenance::Unknown {
+        text += "size = 0 # unknown; see `used_memory` in INFO\n";
+    }
+
+    // The speeds have no effect without data.
+    let mut sizes = plan.nodes.iter().map(|node| node.data.ballast);
+    let Some(ballast) = sizes.find(|ballast| !ballast.is_empty()) else { return text };
+    for (key, fact, speed) in [
+        ("save-speed", plan.facts.save_speed, ballast.save_speed),
+        ("load-speed", plan.facts.load_speed, ballast.load_speed),
+    ] {
+        if fact == Provenance::Unknown {
+            let speed = ByteSize(speed);
+            let _ =
+                writeln!(text, "{key} = \"{speed}\" # unknown; real servers reach 50mb to 400mb");
+        }
+    }
+    text
+}
+
+fn cluster_table(file: &ScenarioFile, cluster: &ListedCluster) -> String {
+    let mut text = "\n[cluster] # each master is followed by its replicas\n".to_owned();
+    let table = file.cluster.clone().unwrap_or_default().value;
+    if let Some(version) = &table.version {
+        let version = toml::Value::from(version.value.as_str());
+        let _ = writeln!(text, "version = {version} # see `sim versions` for the choices");
+    }
+    text += &keys(&ClusterTable { version: None, nodes: None, ..table });
+
+    let _ = write!(text, "nodes = '''\n{cluster}");
+    for node in cluster.nodes.iter().filter(|node| node.is_up) {
+        if let Some(Link::Down(link)) = Link::of(node, cluster) {
+            let (ip, port) = (node.address.ip(), node.address.port());
+            let _ = write!(text, "$ redis-cli -h {ip} -p {port} info\n{}", link.info_fields());
+        }
+    }
+    text + "'''\n"
+}
+
+/// Writes the `[[node]]` tables, and the environment that a scenario among the files has stated.
+fn other_tables(file: &ScenarioFile) -> String {
+    let ScenarioFile { network, disk, host, node, .. } = file.clone();
+    let text = stated_text(&ScenarioFile { network, disk, host, node, ..ScenarioFile::default() });
+    match text.split_once("[script]") {
+        Some((tables, _)) if !tables.is_empty() => format!("\n{}\n", tables.trim_end()),
+        _ => String::new(),
+    }
 }
 
 /// Picks a master whose failure the cluster can survive, and another master to observe the failure.
@@ -136,22 +197,24 @@ fn victim(cluster: &ListedCluster) -> Option<(&ListedNode, &ListedNode)> {
 
     let victim = running
         .iter()
-        .find(|master| has_remote_replica(nodes, master))
-        .or_else(|| running.iter().find(|master| eligible_replicas(nodes, master).count() > 0))?;
+        .find(|master| has_remote_replica(cluster, master))
+        .or_else(|| running.iter().find(|master| eligible_replicas(cluster, master).count() > 0))?;
     let observer = running.iter().find(|master| master.id != victim.id)?;
     Some((victim, observer))
 }
 
-fn has_remote_replica(nodes: &[ListedNode], master: &ListedNode) -> bool {
-    eligible_replicas(nodes, master).any(|replica| replica.machine() != master.machine())
+fn has_remote_replica(cluster: &ListedCluster, master: &ListedNode) -> bool {
+    eligible_replicas(cluster, master).any(|replica| replica.machine() != master.machine())
 }
 
 fn eligible_replicas<'n>(
-    nodes: &'n [ListedNode],
+    cluster: &'n ListedCluster,
     master: &ListedNode,
 ) -> impl Iterator<Item = &'n ListedNode> {
     let id = master.id;
-    nodes.iter().filter(move |node| node.master() == Some(id) && node.is_up && !node.nofailover)
+    let replicas = cluster.nodes.iter().filter(move |node| node.master() == Some(id));
+    let is_connected = |node| !matches!(Link::of(node, cluster), Some(Link::Down(_)));
+    replicas.filter(move |&node| node.is_up && !node.nofailover && is_connected(node))
 }
 
 /// Returns the steps that kill `victim` and follow the failover from `observer`.
@@ -169,7 +232,7 @@ fn failover(cluster: &ListedCluster, victim: &ListedNode, observer: &ListedNode)
     ];
 
     // The new owner can only be predicted if there is a single candidate.
-    let replicas: Vec<_> = eligible_replicas(&cluster.nodes, victim).collect();
+    let replicas: Vec<_> = eligible_replicas(cluster, victim).collect();
     if let [replica] = replicas[..]
         && let Some(slots) = victim.slots()
         && let Some((first_slot, _)) = slots.runs().next()

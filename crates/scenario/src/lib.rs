@@ -10,13 +10,16 @@
 //! The format is documented in `docs/scenario.md`. See [`step`] for how to add a step.
 
 mod aliases;
+pub mod capture;
 mod characters;
 pub mod condition;
 pub mod diagnostic;
 pub mod draft;
 pub mod durations;
 pub mod escape;
+mod existing;
 mod explicit_waits;
+mod facts;
 mod file;
 mod files;
 mod filters;
@@ -50,13 +53,18 @@ pub mod units;
 mod warning;
 pub mod words;
 
+pub use crate::existing::{
+    ExistingCluster, embed_nodes, load_with_settings, non_default_directives, read_capture,
+    with_node_state,
+};
 pub use crate::explicit_waits::with_explicit_waits;
+pub use crate::facts::{Facts, Provenance};
 pub use crate::file::lesson::LessonTable;
 pub use crate::file::test::TestTable;
 pub use crate::file::{
     ByteAmount, ClusterTable, DataTable, Directive, Directives, DiskTable, HostTable, NetworkTable,
-    NodeNames, NodeTable, NodesConfValue, RepeatTable, ScenarioFile, ScriptStep, ScriptTable,
-    SessionTable, WorkloadTable,
+    NodeNames, NodeTable, NodesConfValue, PodsValue, RepeatTable, ScenarioFile, ScriptStep,
+    ScriptTable, SessionTable, WorkloadTable,
 };
 pub use crate::files::NodeFile;
 pub use crate::filters::{Filter, FilterOutput};
@@ -79,14 +87,14 @@ use toml::Spanned;
 
 use crate::diagnostic::{Diagnostic, Rejected, Topic};
 use crate::imports::{CredentialUse, Imports};
-use crate::listing::ListedCluster;
 use crate::passwords::KeptPasswords;
 use crate::plan::Plan;
 use crate::plan::recording::predates_imported_passwords;
 use crate::tree::TreeTable;
 use sim_core::SharedSort;
 
-const NO_FILES: Files<'static> =
+/// The files of a scenario that may not refer to any.
+pub const NO_FILES: Files<'static> =
     &|_| Err("external files are not available in this context".to_owned());
 
 /// Parses and validates a scenario.
@@ -171,20 +179,6 @@ fn load_keeping(
     finish(file, source, errors, Imports::new(files, credentials))
 }
 
-/// Like [`load_from`], but skips the passwords of the redis.conf, which the caller must check.
-///
-/// # Errors
-/// Fails if the scenario or any of its files is invalid. All errors are returned together.
-pub fn load_without_credentials(
-    name: &str,
-    bytes: &[u8],
-    overrides: &[String],
-    files: &dyn FileSource,
-) -> Result<Plan, Box<Rejected>> {
-    let (file, source, errors) = read(name, bytes, overrides)?;
-    finish(file, source, errors, Imports::new(files, CredentialUse::Skip))
-}
-
 /// Validates the settings of a generated scenario, ignoring its steps. Use a
 /// [`ScriptBuilder`](plan::ScriptBuilder) to add steps to the result.
 ///
@@ -206,28 +200,6 @@ pub fn load_after_steps(shared: &Plan, count: usize, mut file: ScenarioFile) -> 
     plan::build_after(&shared.steps[..count], file, source, errors)
 }
 
-/// Like [`load_without_credentials`], but takes the nodes and their data from an existing cluster.
-/// The script may be empty.
-///
-/// # Errors
-/// Fails if the scenario or any of its files is invalid. All errors are returned together.
-pub fn load_with_cluster(
-    name: &str,
-    bytes: &[u8],
-    overrides: &[String],
-    cluster: &ListedCluster,
-    files: &dyn FileSource,
-) -> Result<Plan, Box<Rejected>> {
-    let (mut file, mut source, errors) = read(name, bytes, overrides)?;
-    let listing = cluster.to_string();
-    let start = source.add("the listing", listing.clone());
-    let table = file.cluster.get_or_insert_default();
-    table.value.nodes = Some(Located { span: start..start + listing.len(), value: listing });
-    cluster.data().write_to(&mut file);
-    file.script = Located::new(file.script.value);
-    finish(file, source, errors, Imports::new(files, CredentialUse::Skip))
-}
-
 /// Reads the files that a parsed scenario refers to, and validates the result.
 fn finish(
     mut file: ScenarioFile,
@@ -243,6 +215,7 @@ fn finish(
         Ok(mut plan) => {
             plan.notes.splice(0..0, notes);
             plan.unknown_directives = std::mem::take(&mut imports.unrecognised);
+            plan.facts = imports.facts.unwrap_or(plan.facts);
             let mut no_errors = Vec::new();
             imports.redact(&mut plan.source, &mut no_errors);
             plan.stand_ins = imports.into_stand_ins();
@@ -294,6 +267,10 @@ fn clear_imported_credentials(file: &mut ScenarioFile) {
 
 /// Builds a [`Rejected`] error, sorting the diagnostics and removing redundant ones.
 pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<Rejected>> {
+    Err(rejected(source, diagnostics))
+}
+
+fn rejected(source: Source, diagnostics: Vec<Diagnostic>) -> Box<Rejected> {
     let mut diagnostics: Vec<Diagnostic> =
         diagnostics.into_iter().map(|error| error.explain_lookalikes(&source)).collect();
     diagnostics.shared_sort_by_key(|diagnostic| diagnostic.span.start);
@@ -312,7 +289,7 @@ pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<
 
     let mut rejected = Rejected { source, diagnostics };
     steps_only::summarise_document(&mut rejected);
-    Err(Box::new(rejected))
+    Box::new(rejected)
 }
 
 /// Identifies the line of an error by the offset of its file and its line number.

@@ -11,7 +11,7 @@ Faults: kill, stop, restart, reboot, power-off, pause, partition, cut, delay, dr
 
 Examples:
   redis-cli -h 10.0.0.1 cluster nodes > nodes.txt
-  sim whatif nodes.txt reboot host 10.0.0.5
+  sim whatif nodes.txt info.txt redis.conf reboot host 10.0.0.5
   sim whatif nodes.txt kill each host
   sim whatif nodes.txt \"power-off host 10.0.0.5 for 90s\"
   sim whatif nodes.txt \"partition host 10.0.0.5 | rest\"
@@ -19,18 +19,47 @@ Examples:
 
 Nothing is sent to your cluster.";
 
+/// The options of every command that reads an existing cluster.
+#[derive(Debug, Default, clap::Args)]
+pub(in crate::cli) struct CaptureArgs {
+    /// Assign hosts to a zone, for example `a=10.0.0.1,10.0.1.0/24` or `b=worker-2`.
+    #[arg(long, value_name = "NAME=HOST,HOST")]
+    pub(in crate::cli) zone: Vec<String>,
+
+    /// Also read this file.
+    #[arg(long, value_name = "FILE", hide = true)]
+    pub(in crate::cli) with: Vec<PathBuf>,
+
+    /// Also read this file, which must have settings.
+    #[arg(long, value_name = "FILE", hide = true)]
+    pub(in crate::cli) config: Option<PathBuf>,
+}
+
+impl CaptureArgs {
+    /// Returns the options as they were given.
+    pub(in crate::cli) fn words(&self) -> Vec<String> {
+        let files = self.with.iter().map(|path| ("--with", path));
+        let files = files.chain(self.config.iter().map(|path| ("--config", path)));
+        let mut options =
+            Vec::from_iter(files.map(|(name, path)| (name, path.display().to_string())));
+        options.extend(self.zone.iter().map(|zone| ("--zone", zone.clone())));
+        options.into_iter().flat_map(|(name, value)| [name.to_owned(), value]).collect()
+    }
+}
+
 #[derive(Debug, clap::Args)]
-#[command(after_help = WHATIF_HELP)]
+#[command(after_help = WHATIF_HELP, override_usage = "sim whatif [OPTIONS] <FILE>... <FAULT>...")]
 pub(in crate::cli) struct WhatifArgs {
-    /// A file containing CLUSTER NODES output, or `-` for standard input.
-    #[arg(value_name = "NODES")]
-    pub(in crate::cli) nodes: PathBuf,
+    /// The files that describe the cluster, or `-` for standard input: CLUSTER NODES output, and any
+    /// INFO, settings, pod tables, logs or scenario (see `sim help listings`).
+    #[arg(value_name = "FILE")]
+    pub(in crate::cli) file: PathBuf,
 
     /// The faults to simulate, for example `kill host 10.0.0.5` or `partition zone a | rest`. Use
     /// `each host`, `each zone` or `each master` to apply the fault to each host, zone or master in
     /// turn.
     #[arg(value_name = "FAULT", required = true)]
-    pub(in crate::cli) faults: Vec<String>,
+    pub(in crate::cli) files_and_faults: Vec<String>,
 
     /// Compare several values of a setting, for example
     /// `config.cluster-node-timeout=1000,5000,15000`.
@@ -41,22 +70,13 @@ pub(in crate::cli) struct WhatifArgs {
     #[arg(long, conflicts_with = "vary")]
     pub(in crate::cli) without_each: bool,
 
-    /// Also read this file, which may contain `kubectl get pods -o wide`, `kubectl get nodes`, INFO
-    /// or another listing.
-    #[arg(long, value_name = "FILE")]
-    pub(in crate::cli) with: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(in crate::cli) capture: CaptureArgs,
 
-    /// Read settings from a redis.conf, CONFIG GET output or Helm values.
-    #[arg(long, value_name = "FILE")]
-    pub(in crate::cli) config: Option<PathBuf>,
-
-    /// Assign hosts to a zone, for example `a=10.0.0.1,10.0.1.0/24` or `b=worker-2`.
-    #[arg(long, value_name = "NAME=HOST,HOST")]
-    pub(in crate::cli) zone: Vec<String>,
-
-    /// The simulated write load, in writes per second.
-    #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=100_000))]
-    pub(in crate::cli) rate: u32,
+    /// The writes per second at which lost writes are counted [default: the rate that INFO shows, or
+    /// 200].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    pub(in crate::cli) rate: Option<u32>,
 
     /// The number of runs, each with its own seed [default: 100, or 40 per case with `each` or
     /// `--without-each`].
@@ -92,9 +112,9 @@ pub(in crate::cli) enum WhatifFormat {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct DiagnoseArgs {
-    /// Files containing CLUSTER NODES output from one or more nodes, or `-` for standard input.
-    /// Output from CLUSTER SHARDS, CLUSTER SLOTS and `redis-cli --cluster check` is also accepted.
-    /// Server logs are searched for failures and failovers (see `sim help logs`).
+    /// The files that describe the cluster, or `-` for standard input: CLUSTER NODES output from one
+    /// or more nodes, and any INFO, settings, pod tables or scenario (see `sim help listings`). Server
+    /// logs are searched for failures and failovers (see `sim help logs`).
     #[arg(required = true, value_name = "FILE")]
     pub(in crate::cli) files: Vec<PathBuf>,
 
@@ -102,13 +122,8 @@ pub(in crate::cli) struct DiagnoseArgs {
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) scenario: Option<PathBuf>,
 
-    /// Read settings from a redis.conf, CONFIG GET output or Helm values.
-    #[arg(long, value_name = "FILE")]
-    pub(in crate::cli) config: Option<PathBuf>,
-
-    /// Assign hosts to a zone, for example `a=10.0.0.1,10.0.1.0/24` or `b=worker-2`.
-    #[arg(long, value_name = "NAME=HOST,HOST")]
-    pub(in crate::cli) zone: Vec<String>,
+    #[command(flatten)]
+    pub(in crate::cli) capture: CaptureArgs,
 
     /// The server version to test the advice on, for example `valkey-9.1` (see `sim versions`).
     #[arg(long = "as", value_name = "VERSION")]
@@ -130,17 +145,15 @@ pub(in crate::cli) enum DiagnoseFormat {
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct NewArgs {
     /// The file to create, or `-` for standard output. `.toml` is added if it is missing. Existing
-    /// files are never overwritten.
-    #[arg(value_name = "FILE", default_value = "scenario.toml")]
-    pub(in crate::cli) file: PathBuf,
+    /// files are never overwritten [default: scenario.toml].
+    #[arg(value_name = "FILE")]
+    pub(in crate::cli) file: Option<PathBuf>,
 
-    /// Generate the scenario from saved CLUSTER NODES, SHARDS or SLOTS output. Use `-` for standard
-    /// input.
-    #[arg(long, value_name = "NODES")]
-    pub(in crate::cli) from: Option<PathBuf>,
+    /// Generate the scenario from the files that describe a cluster (see `sim help listings`), or from
+    /// `-` for standard input. FILE may also follow these files.
+    #[arg(long, value_name = "CAPTURE", num_args = 1..)]
+    pub(in crate::cli) from: Vec<PathBuf>,
 
-    /// Also read this file, which may contain `kubectl get pods -o wide`, `kubectl get nodes`, INFO
-    /// or another listing.
-    #[arg(long, value_name = "FILE", requires = "from")]
-    pub(in crate::cli) with: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(in crate::cli) capture: CaptureArgs,
 }

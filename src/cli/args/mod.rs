@@ -22,7 +22,9 @@ use clap::{Parser, Subcommand, ValueEnum};
 
 use sim_scenario::revision::MODEL_REVISION;
 
-pub(super) use cluster::{DiagnoseArgs, DiagnoseFormat, NewArgs, WhatifArgs, WhatifFormat};
+pub(super) use cluster::{
+    CaptureArgs, DiagnoseArgs, DiagnoseFormat, NewArgs, WhatifArgs, WhatifFormat,
+};
 #[cfg(unix)]
 pub(super) use faults::{FaultArgs, FaultFormat};
 pub(super) use help::command;

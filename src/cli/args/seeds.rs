@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{ArgMatches, Subcommand, ValueEnum};
 
 use crate::cli::args::scenario_path;
-use crate::cli::args::{JobsArgs, format_of_file};
+use crate::cli::args::{CaptureArgs, JobsArgs, format_of_file};
 use crate::cli::servers::ServerArgs;
 use sim_analysis::sweep::Seeds;
 use sim_fuzz::{
@@ -125,6 +125,13 @@ pub(in crate::cli) struct SearchArgs {
     /// scenario's `expect` steps.
     #[arg(value_name = "SCENARIO", value_parser = scenario_path())]
     pub(in crate::cli) scenario: Option<PathBuf>,
+
+    /// Further files that describe the cluster, such as INFO or a redis.conf (see `sim help listings`).
+    #[arg(value_name = "FILE")]
+    pub(in crate::cli) more_files: Vec<PathBuf>,
+
+    #[command(flatten, next_help_heading = TEST_CASES)]
+    pub(in crate::cli) capture: CaptureArgs,
 
     /// Override a setting of the scenario, for example `config.cluster-node-timeout=5000`.
     #[arg(long, value_name = "KEY=VALUE", requires = "scenario", help_heading = TEST_CASES)]

@@ -69,7 +69,8 @@ fn campaign_outcome(report: &CampaignReport<'_>) -> CliResult<JunitOutcome> {
         | CampaignStatus::FatalFaultDuringScript
         | CampaignStatus::NewFinding(_)
         | CampaignStatus::Violation(_) => JunitOutcome::Failure { summary, details },
-        CampaignStatus::UntestedPromise
+        CampaignStatus::Undecided
+        | CampaignStatus::UntestedPromise
         | CampaignStatus::UntestedScript
         | CampaignStatus::UntestedFault(_) => JunitOutcome::Error { summary, details },
         CampaignStatus::Incomplete | CampaignStatus::UnshrunkViolation => {

@@ -1,115 +1,96 @@
-//! Turns a listing into a base scenario that starts from the same state as `sim whatif`.
+//! Turns the capture of a cluster into a base scenario.
 
 use std::path::Path;
 
+use crate::cli::args::{SearchArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::existing::{self, ConfigFile};
+use crate::cli::existing;
+use crate::cli::fuzz::base::{invalid_base_error, with_missing_script, without_captured_data};
 use crate::cli::input::note;
+use crate::cli::inputs::Inputs;
 use crate::cli::load;
-use sim_advice::StartingState;
 use sim_advice::diagnosis::Diagnosis;
 use sim_advice::report::diagnosis::outage_causes;
-use sim_fuzz::Profile;
+use sim_advice::{is_down_at_start, master_access};
+use sim_analysis::unknowns;
+use sim_fuzz::{BaseScenario, InvalidBaseScenario, Profile};
 use sim_runner::report::shell;
-use sim_scenario::listing::{self, ListedCluster};
-use sim_scenario::{ScenarioFile, draft};
+use sim_scenario::capture::NamedText;
+use sim_scenario::listing::ListedCluster;
+use sim_scenario::{ExistingCluster, Source, hide_passwords};
 
-pub(super) struct BaseListing<'a> {
-    path: &'a Path,
-    cluster: ListedCluster,
-    version: &'static str,
+/// Returns the base scenario. `path` names the cluster in messages. Fails if it is or may be down.
+pub(super) fn load(
+    inputs: &Inputs,
+    path: &Path,
+    args: &SearchArgs,
+    profile: &Profile,
+) -> CliResult<BaseScenario> {
+    let cluster = serving_cluster(inputs, path, args)?;
+    let settings = inputs.capture.settings(&cluster);
+    let existing =
+        ExistingCluster { cluster: &cluster, settings: &settings, files: &inputs.imports };
+
+    // A scenario among the files supplies the script.
+    let without_script =
+        NamedText { name: load::name(path), text: "script.steps = []\n".to_owned() };
+    let NamedText { name, text } = inputs.capture.scenario().unwrap_or(&without_script);
+    let hidden = hide_passwords(name, text.as_bytes(), &args.set, &inputs.imports)
+        .map_err(CliError::InvalidScenario)?;
+    let text = hidden.shared_text();
+    let mut overrides = with_missing_script(&text, &hidden.overrides);
+    overrides.extend(profile.version.map(version_key));
+
+    let stated = sim_scenario::parse(name, &text, &overrides).map_err(CliError::InvalidScenario)?;
+    let plan = existing.load(name, &text, &overrides).map_err(CliError::InvalidScenario)?;
+    existing::print_settings(&plan, inputs);
+    if !inputs.capture.has_settings() && inputs.capture.scenario().is_none() {
+        let version = plan.version().name();
+        note(&format!(
+            "a listing has no settings, so the nodes have the defaults of {version}, except as INFO and --set show otherwise"
+        ));
+    }
+
+    let cluster_plan = existing.load_without_passwords(&settings.stated, &overrides);
+    if cluster_plan.and_then(|plan| is_down_at_start(&cluster, plan)).is_ok_and(|is_down| is_down) {
+        let hint = "some slots are not served with these settings, as when a master has fewer \
+                    replicas than `min-replicas-to-write`";
+        return Err(CliError::usage(down_message(path), hint));
+    }
+
+    let invalid = |error| invalid_base_error(path, error);
+    let file =
+        existing.embed(stated.clone()).ok_or(InvalidBaseScenario::Invalid).map_err(invalid)?;
+    let base = BaseScenario::of(without_captured_data(file, &stated, args)).map_err(invalid)?;
+
+    let mut variants = Vec::new();
+    if !settings.is_scenario && args.on_server.is_none() {
+        variants = unknowns::variants(&plan, &master_access(&cluster, None));
+    }
+    let source = Source::new(name, plan.source.file().text.as_str());
+    Ok(base.with_source(source).with_overrides(hidden.overrides).with_variants(variants))
 }
 
-impl<'a> BaseListing<'a> {
-    /// Parses the listing, and prints notes on its assumptions. Fails if the cluster may be down.
-    pub(super) fn read(
-        path: &'a Path,
-        text: Vec<u8>,
-        profile: &Profile,
-    ) -> CliResult<BaseListing<'a>> {
-        let files = [(load::name(path), text)];
-        let cluster = match draft::read_all(&files, listing::read_files_for_analysis) {
-            Ok(cluster) => cluster,
-            Err(rejected) => {
-                // An outage can leave a listing with unowned slots or without an address.
-                if let Ok(diagnosis) = draft::read_all(&files, Diagnosis::read) {
-                    reject_outage(path, &diagnosis, ", unless the listing is incomplete")?;
-                }
-                return Err(CliError::InvalidScenario(rejected));
+/// Returns the cluster, and prints notes on its assumptions.
+fn serving_cluster(inputs: &Inputs, path: &Path, args: &SearchArgs) -> CliResult<ListedCluster> {
+    let cluster = match inputs.cluster(&args.capture) {
+        Ok(cluster) => cluster,
+        Err(error) => {
+            // An outage can leave a listing with unowned slots or without an address.
+            if let Ok(diagnosis) = Diagnosis::read(&inputs.capture) {
+                reject_outage(path, &diagnosis, ", unless the listing is incomplete")?;
             }
-        };
-        if let Some(outage) = existing::possible_outage(&files, &cluster) {
-            return Err(existing::possible_outage_error(path, &outage));
+            return Err(error);
         }
-        reject_outage(path, &Diagnosis::of(&cluster), "")?;
-        existing::print_assumptions(&cluster);
-
-        let version = match profile.version {
-            Some(version) => version,
-            None => ConfigFile::read(None, path)?.version(&files),
-        };
-        Ok(BaseListing { path, cluster, version })
+    };
+    if let Some(outage) = inputs.possible_outage(&cluster) {
+        return Err(existing::possible_outage_error(path, &outage));
     }
+    reject_outage(path, &Diagnosis::of(&cluster), "")?;
 
-    /// Returns a scenario that has nothing but the listed cluster.
-    pub(super) fn scenario(&self) -> String {
-        format!("[cluster]\nversion = \"{}\"\nnodes = '''\n{}'''\n", self.version, self.cluster)
-    }
-
-    /// Adds the evidence from INFO to `file`, which is [`BaseListing::scenario`] with the overrides in
-    /// `set`. Real servers get no data. Fails if the cluster does not serve all slots with those
-    /// settings.
-    pub(super) fn with_starting_state(
-        &self,
-        file: &ScenarioFile,
-        set: &[String],
-        is_simulated: bool,
-    ) -> CliResult<ScenarioFile> {
-        let credential_error = None;
-        let state = StartingState::with_overrides(&self.cluster, credential_error, set);
-        let settings = ScenarioFile { workload: Vec::new(), ..file.clone() };
-        let plan = sim_scenario::load_settings(settings).map_err(CliError::InvalidScenario)?;
-
-        let mut started = file.clone();
-        state.write_directives(&mut started, &plan);
-        if is_simulated {
-            let mut data = self.cluster.data();
-            let default_backlog = plan.nodes.first().map(|node| node.config.repl_backlog_size);
-            data.backlog_size = data.backlog_size.filter(|&size| Some(size) != default_backlog);
-            data.write_to(&mut started);
-        }
-        let has_evidence = started != *file;
-        let version = plan.version().name();
-
-        if state.is_unavailable(plan).map_err(CliError::InvalidScenario)? {
-            let hint = "some slots are not served with these settings, as when a master has fewer \
-                        replicas than `min-replicas-to-write`";
-            return Err(CliError::usage(down_message(self.path), hint));
-        }
-
-        let exception = if has_evidence { ", except as needed to match the input" } else { "" };
-        note(&format!(
-            "a listing has no settings, so the nodes start from the defaults of {version}{exception} \
-             (see --as and --set)"
-        ));
-        if !is_simulated && self.cluster.data().shared.size.is_some() {
-            note("real servers start without the amount of data that INFO shows");
-        }
-        self.note_broken_links(&state);
-        Ok(started)
-    }
-
-    /// A link that stays down would violate the invariants of convergence in every test case.
-    fn note_broken_links(&self, state: &StartingState) {
-        let disconnected = state.disconnected_replicas();
-        for node in self.cluster.nodes.iter().filter(|node| disconnected.contains(&node.address)) {
-            note(&format!(
-                "replica {} is not in sync, but test cases start as if it were; `sim whatif` \
-                 simulates its broken link",
-                node.display_name()
-            ));
-        }
-    }
+    existing::print_assumptions(&cluster);
+    load::print_notes(cluster.hostname_note().as_slice());
+    Ok(cluster)
 }
 
 /// Fails if the cluster has an outage, which every test case would blame on its own faults.

@@ -349,6 +349,9 @@ fn declared_campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliRes
         on_server::restrict(server, &mut profile)?;
     }
 
+    if args.scenario.is_none() && !args.capture.words().is_empty() {
+        return Err(CliError::usage("there is no cluster to read", "name a file with its listing"));
+    }
     let base = match &args.scenario {
         Some(path) => Some(base::load(path, args, &profile)?),
         None => None,

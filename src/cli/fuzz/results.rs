@@ -122,6 +122,11 @@ pub(super) fn exit_status(status: CampaignStatus, run: &CampaignRun) -> CliResul
         | CampaignStatus::HarmfulScript
         | CampaignStatus::FailedRestart
         | CampaignStatus::FatalFaultDuringScript => Ok(ExitStatus::Failure),
+        CampaignStatus::Undecided => Err(CliError::Partial {
+            message: "the verdict depends on a fact that the input does not show".to_owned(),
+            hint: "add the output of the report's commands, or state the fact with `--set`".to_owned(),
+            exit_code: INCOMPLETE_EXIT_CODE,
+        }),
         CampaignStatus::UntestedScript => Err(CliError::Partial {
             message: "not all faults during the script were judged".to_owned(),
             hint: "the script must run to its end, and `--for` must leave enough time".to_owned(),

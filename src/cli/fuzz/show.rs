@@ -250,7 +250,8 @@ pub(super) fn note_unsaved_input(args: &SearchArgs) {
         return;
     }
 
-    let mut inputs = Vec::from_iter(args.scenario.as_deref());
+    let mut inputs =
+        Vec::from_iter(args.scenario.iter().chain(&args.more_files).map(|path| path.as_path()));
     if Profile::named(args.profile_name()).is_none() {
         inputs.push(Path::new(args.profile_name()));
     }
@@ -268,7 +269,7 @@ fn is_stream(path: &Path) -> bool {
 
 /// Returns the arguments that determine which test case a seed stands for.
 pub(super) fn campaign_args(args: &SearchArgs, overrides: &[String]) -> Vec<String> {
-    let mut words = Vec::from_iter(args.scenario.as_deref().map(text));
+    let mut words = input_args(args);
     let units = Vec::from_iter(args.schedules.survive.iter().map(|kind| kind.as_str()));
     match units[..] {
         [] => {}
@@ -285,12 +286,13 @@ pub(super) fn base_args(args: &SearchArgs, campaign: &Campaign) -> Vec<String> {
     if let Some(dir) = &args.out {
         return base_args_for_dir(dir, campaign);
     }
-    args.scenario
-        .as_deref()
-        .map(text)
-        .into_iter()
-        .chain(setting_args(args, overrides(campaign)))
-        .collect()
+    [input_args(args), setting_args(args, overrides(campaign))].concat()
+}
+
+/// Returns the files and options that describe the cluster.
+fn input_args(args: &SearchArgs) -> Vec<String> {
+    let files = args.scenario.iter().chain(&args.more_files).map(|path| text(path));
+    files.chain(args.capture.words()).collect()
 }
 
 /// Like [`base_args`], but for a campaign that is saved in `dir`.

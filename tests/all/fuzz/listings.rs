@@ -110,11 +110,16 @@ fn a_scenario_with_a_stopped_master_gets_a_note() {
 
 #[test]
 #[ignore = "slow"]
-fn a_broken_link_gets_a_note() {
+fn a_broken_link_stays_down() {
     let info = "$ redis-cli -h 10.0.0.4 info\n# Replication\nrole:slave\nmaster_link_status:down\n";
-    let note = "replica 10.0.0.4:6379 is not in sync";
-    fuzz(&format!("{SUSPECTED}{info}"), "--show 0").assert(0, &[note]);
-    fuzz(&format!("{SUSPECTED}{}", info.replace("down", "up")), "--show 0").assert_lacks(note);
+    let broken = format!("{SUSPECTED}{info}");
+    let search = "--survive=node --runs 1";
+    let finished = fuzz(&broken, search);
+    finished.assert(1, &["the loss of node 10.0.0.1:6379"]).assert_lacks("masterauth");
+    fuzz(&broken.replace("status:down", "status:up"), search).assert(0, &[]);
+
+    // The link is no finding of the search.
+    fuzz(&broken, "--seeds 0..19").assert(0, &[]);
 }
 
 #[test]

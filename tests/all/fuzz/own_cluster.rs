@@ -6,8 +6,9 @@ use std::path::Path;
 use sim_core::{Seed, Span};
 use sim_fuzz::report::replay;
 use sim_fuzz::{BaseScenario, Campaign, FaultKind, Profile, Signature, trial};
-use sim_scenario::{ScenarioFile, Source, draft};
+use sim_scenario::{ScenarioFile, Source};
 
+use crate::support::capture::draft_of;
 use crate::support::process::sim_command;
 use crate::support::size::sample;
 
@@ -142,7 +143,7 @@ fn every_promise_is_evaluated() {
 #[test]
 #[ignore = "slow"]
 fn outcome_of_a_scripted_fault_is_not_a_promise() {
-    let text = draft::from_listing("nodes.txt", LISTING.as_bytes()).unwrap();
+    let text = draft_of(LISTING);
     let Campaign { profile, base: ground } = campaign(&text, "");
     let (base, source) = (ground.unwrap(), Source::new("a.toml", text.as_str()));
     assert_eq!(base.timeout(), Span::secs(15));

@@ -67,8 +67,10 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["query"],
             &["step"],
             &["listing", "steps_only"],
-            &["passwords"],
+            &["capture"],
+            &["facts", "passwords"],
             &["imports", "plan"],
+            &["existing"],
             &["aliases", "draft", "hidden", "relocate", "explicit_waits"],
         ],
     ),
@@ -88,7 +90,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ),
     (
         "crates/analysis/src",
-        &[&["server_log", "trace"], &["sweep", "traffic"], &["lesson"], &["report"]],
+        &[&["server_log", "trace"], &["sweep", "traffic", "unknowns"], &["lesson"], &["report"]],
     ),
     (
         "crates/servers/src",

@@ -1,5 +1,6 @@
 //! Helpers shared by the integration tests.
 
+pub mod capture;
 pub mod fault_steps;
 pub mod glibc_rand;
 pub mod masking;

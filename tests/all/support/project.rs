@@ -71,6 +71,12 @@ impl Project {
     pub fn sim(&self, args: &str) -> Finished {
         Finished::of(&mut self.command(args))
     }
+
+    /// Like [`Project::sim`], but quotes group the words of `args`.
+    pub fn sim_quoted(&self, args: &str) -> Finished {
+        let words = sim_core::text::split_args(args.as_bytes()).unwrap().into_iter();
+        Finished::of(self.command("").args(words.map(|word| String::from_utf8(word).unwrap())))
+    }
 }
 
 impl Finished {

@@ -351,8 +351,11 @@ fn whatif_says_what_ends_the_outage_of_each_fault() {
         cases.extend([0, 1].map(|replicas| (replicas, fault, "No impact on clients")));
     }
     for (replicas, fault, headline) in sample(1, cases) {
-        let project = Project::with(&[("nodes.txt", &Layout::new(3, replicas).listing())]);
-        let mut command = project.command("whatif nodes.txt --runs 1 --rate 5");
+        let listing = Layout::new(3, replicas).listing();
+        let project =
+            Project::with(&[("nodes.txt", &listing), ("redis.conf", "cluster-enabled yes")]);
+        let mut command =
+            project.command("whatif nodes.txt redis.conf --runs 1 --rate 5 --set data.size=0");
         let output = unwrapped(Finished::of(command.arg(fault))).stdout;
         let (first_sentence, _) = output.split_once(". ").unwrap();
         assert!(first_sentence.contains(headline), "{fault}, {replicas} replicas: {output}");

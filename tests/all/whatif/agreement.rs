@@ -13,7 +13,7 @@ use sim_runner::{Options, Record, RecordEvent, Sink};
 use sim_scenario::draft;
 use sim_scenario::plan::Plan;
 
-use super::{no_files, pool};
+use super::pool;
 use crate::support::size::extended;
 
 const TIMEOUT: &str = "config.cluster-node-timeout=1000";
@@ -139,12 +139,11 @@ fn compare(cluster: &RandomCluster, fault: &str) {
     let question = WhatifQuestion {
         cluster: draft::cluster("nodes.txt", cluster.listing.as_bytes()).unwrap(),
         faults: vec![fault.to_owned()],
-        redis_conf: None,
-        zones: Vec::new(),
+        settings: sim_scenario::capture::CapturedSettings::default(),
         overrides: vec![TIMEOUT.to_owned()],
-        rate: 100,
+        rate: Some(100),
         runs: 1,
-        files: &no_files,
+        files: &sim_scenario::NO_FILES,
     };
     let answer =
         question.predict_without_advice(&TrialRunner { pool: &pool(), on_run_done: &|| () });

@@ -18,7 +18,7 @@ fn without_info(listing: &str) -> &str {
 }
 
 fn sim(listing: &str, args: &str) -> Finished {
-    let finished = Project::with(&[("nodes.txt", listing)]).sim(args);
+    let finished = Project::with(&[("nodes.txt", listing)]).sim_quoted(args);
     finished.assert(0, &[]);
     finished
 }
@@ -95,10 +95,10 @@ fn negligible_or_invalid_figures_are_left_out() {
 }
 
 #[test]
-fn a_scenario_does_not_take_data_from_its_listing() {
+fn a_scenario_takes_data_from_its_listing() {
     let text = format!("cluster.nodes = '''\n{LARGE_MASTER}'''\nscript.steps = ['wait 1s']");
     let plan = sim_scenario::load("", text.as_bytes(), &[]).unwrap();
-    assert_eq!(shard_figures(&plan), [(0, None); 3]);
+    assert_eq!(shard_figures(&plan), [(20 << 10, None); 3]);
 }
 
 #[test]
@@ -123,16 +123,22 @@ fn a_large_master_is_replaced_when_it_restarts() {
 #[ignore = "slow"]
 fn an_unknown_size_is_tried_both_ways() {
     let listing = without_info(LARGE_MASTER);
-    let both = ["With little data, Redis recovers", "With 5.9 GB per shard, Redis recovers"];
+    let both =
+        ["little data (assumed below): Redis recovers", "If each shard has 5.9 GB, the outage"];
     assert_has(&report(listing, RESTART), &both, &[]);
     let record = record(listing, RESTART);
     assert!(seconds(&record["outage_us"]) < 5 && seconds(&record["slow_load"]["outage_us"]) >= 15);
 
-    let cases = ["The table is for little data", "With 5.9 GB per shard, the outage lasts"];
+    let cases =
+        ["little data (assumed below): Redis survives", "If each shard has 5.9 GB, the outage"];
     assert_has(&report(listing, "restart each master"), &cases, &[]);
 
     // The size does not matter for a replica, and is known if INFO or an override gives it.
-    assert_has(&report(listing, "restart 10.5.0.4:6379"), &["much the same"], &["With little"]);
+    assert_has(
+        &report(listing, "restart 10.5.0.4:6379"),
+        &["little data"],
+        &["If ", "To find out"],
+    );
     let small = LARGE_MASTER.replace("21474836480", "2000000");
     assert_has(&report(&small, RESTART), &["instantly"], &["little data"]);
     let stated = report(listing, &format!("{RESTART} --set data.size=2gb"));
@@ -153,8 +159,9 @@ fn a_large_master_that_crashes_is_replaced_only_if_it_has_a_file_to_load() {
     let crash = "kill cache-0 for 2s";
     let present =
         ["3 min to load 19 GB", "cache-1 is promoted", "no synced replica for about 10 min"];
-    assert_has(&report(LARGE_PODS, crash), &present, &["LOST"]);
-    let without_file = report(LARGE_PODS, &format!("{crash} --set config.save=''"));
+    let with_file = report(LARGE_PODS, &format!("{crash} --set 'config.save=3600 1'"));
+    assert_has(&with_file, &present, &["LOST"]);
+    let without_file = report(LARGE_PODS, &format!("{crash} --set 'config.save=\"\"'"));
     assert_has(&without_file, &["ALL keys of slots 0-5460"], &["cache-1 is promoted"]);
 }
 

@@ -12,6 +12,7 @@ use sim_scenario::{Directive, Directives};
 
 use super::pool;
 use super::state::{SHORT_TIMEOUT, SIX_HOSTS, ask, assert_contains, report};
+use crate::support::capture::capture;
 use crate::support::project::Project;
 use crate::support::size::sample;
 
@@ -70,7 +71,7 @@ fn only_evidence_that_is_not_simulated_gets_a_warning() {
     let lagging = with_info(&[(MASTER, lag)]);
     for (text, is_simulated) in [(UNSYNCED, true), (&*absent, true), (&*lagging, false)] {
         let mut out = Vec::new();
-        write_unsimulated(&Diagnosis::read(&[(0, text)]).unwrap(), &mut out).unwrap();
+        write_unsimulated(&Diagnosis::read(&capture(&[text])).unwrap(), &mut out).unwrap();
         assert_eq!(out.is_empty(), is_simulated, "{}", String::from_utf8_lossy(&out));
     }
 }
@@ -175,7 +176,7 @@ fn observed_aof_applies_unless_it_is_overridden() {
 #[ignore = "slow"]
 fn writes_lost_despite_aof_are_not_blamed_on_a_snapshot() {
     let mut question = ask(AOF, &["power-off 26020 26021"], &[SHORT_TIMEOUT]);
-    question.rate = 200;
+    question.rate = Some(200);
     let (_, text) = report(&question);
     assert!(text.contains("an AOF can lack the last writes") && !text.contains("RDB"), "{text}");
 }
@@ -190,8 +191,11 @@ fn aof_is_advised_if_info_shows_that_it_is_off() {
 
 #[test]
 fn shards_in_different_states_do_not_share_their_runs() {
-    for reply in sample(1, [(REPLICA, "master_link_status:down"), (MASTER, "aof_enabled:1")]) {
-        let question = ask(&with_info(&[reply]), &["kill each master"], &[SHORT_TIMEOUT]);
+    // One master's AOF would hold for all, so the others show that they have none.
+    let aof =
+        [(MASTER, "aof_enabled:1"), ("10.1.1.12", "aof_enabled:0"), ("10.1.2.13", "aof_enabled:0")];
+    for replies in sample(1, [&[(REPLICA, "master_link_status:down")][..], &aof]) {
+        let question = ask(&with_info(replies), &["kill each master"], &[SHORT_TIMEOUT]);
         let cases = question.cases(TargetKind::Master);
         let predictions = question
             .predict_cases(&cases, &TrialRunner { pool: &pool(), on_run_done: &|| () })
@@ -262,7 +266,7 @@ fn diagnose_does_not_fail_over_to_an_empty_or_stale_replica() {
     let stale = UNSYNCED.replace("seconds:-1", "seconds:5\ndb0:keys=9");
     let connected = stale.replace("status:down", "status:up");
     for (listing, fails_over) in [(UNSYNCED, false), (&*stale, false), (&*connected, true)] {
-        let mut diagnosis = Diagnosis::read(&[(0, listing)]).unwrap();
+        let mut diagnosis = Diagnosis::read(&capture(&[listing])).unwrap();
         diagnosis.set_directives(Directives(vec![Directive::new("cluster-node-timeout", "2000")]));
         let findings = diagnosis.findings();
 
@@ -319,7 +323,7 @@ fn failover_to_a_replica_with_unexpected_errors_needs_a_check() {
         let fields = format!("role:slave\nmaster_link_status:up\nunexpected_error_replies:{count}");
         let listing = with_info(&[(REPLICA, &fields)]);
         let mut warning = Vec::new();
-        write_unsimulated(&Diagnosis::read(&[(0, &listing)]).unwrap(), &mut warning).unwrap();
+        write_unsimulated(&Diagnosis::read(&capture(&[&listing])).unwrap(), &mut warning).unwrap();
         assert_eq!(warning.is_empty(), count == 0);
 
         let (prediction, text) = predict(&listing, "stop 10.1.0.11:6379");

@@ -1,6 +1,7 @@
 //! Tests the predictions of `sim whatif` and checks that its advice works.
 
 mod agreement;
+mod captures;
 mod charts;
 mod data;
 mod evidence;
@@ -9,6 +10,7 @@ mod partitions;
 mod planned;
 mod pods;
 mod state;
+mod unknowns;
 
 use sim_advice::report::whatif::WhatifReport;
 use sim_advice::trial::TrialRunner;
@@ -29,20 +31,15 @@ fn pool() -> rayon::ThreadPool {
     rayon::ThreadPoolBuilder::new().build().unwrap()
 }
 
-fn no_files(_: &str) -> Result<Vec<u8>, String> {
-    Err("there are none".to_owned())
-}
-
 fn question(fault: &str, runs: u32) -> WhatifQuestion<'static> {
     WhatifQuestion {
         cluster: draft::cluster("nodes.txt", NODES.as_bytes()).unwrap(),
         faults: vec![fault.to_owned()],
-        redis_conf: None,
-        zones: Vec::new(),
+        settings: sim_scenario::capture::CapturedSettings::default(),
         overrides: Vec::new(),
-        rate: 100,
+        rate: Some(100),
         runs,
-        files: &no_files,
+        files: &sim_scenario::NO_FILES,
     }
 }
 
@@ -272,7 +269,7 @@ fn each_host_expands_to_every_host() {
 fn outages_last_as_long_as_a_sweep_measures() {
     let fault = "kill host 10.0.0.5";
     let mut question = question(fault, 10);
-    question.rate = 200;
+    question.rate = Some(200);
     let prediction = question
         .predict_without_advice(&TrialRunner { pool: &pool(), on_run_done: &|| () })
         .unwrap();

@@ -1,9 +1,9 @@
 //! Tests that a cluster which may already be down gets no prediction.
 
 use sim_advice::whatif::WhatifQuestion;
-use sim_scenario::listing::read_for_analysis;
 
 use super::question;
+use crate::support::capture::read_for_analysis;
 use crate::support::project::{Finished, Project, unwrapped};
 use crate::support::size::sample;
 

@@ -46,7 +46,8 @@ fn a_reboot_takes_minutes_where_the_only_replica_is_down() {
     let minutes = answer.trial.outage(&answer.affected_masters).worst().as_millis() / 60_000;
     assert_eq!(minutes, 3, "{:?}", answer.trial.outage(&answer.affected_masters));
     let text = render(&question, &answer);
-    assert!(text.starts_with("Redis recovers as soon as 10.0.0.1:6379 is back"), "{text}");
+    let words = Vec::from_iter(text.split_whitespace()).join(" ");
+    assert!(words.contains("below): Redis recovers as soon as 10.0.0.1:6379 is back"), "{text}");
 }
 
 #[test]
@@ -179,7 +180,7 @@ fn recovery_by_reboot_does_not_count_as_survival() {
         .replace("10.0.0.9:6380@16380", "10.0.0.1:6380@16380");
     let text = run_whatif("together.txt", &together, &["reboot each host"]);
     let headline = "Redis survives the loss of 2 of 3 hosts. Without 10.0.0.1, ";
-    assert!(text.starts_with(headline) && text.contains("unavailable until it is back"), "{text}");
+    assert!(text.contains(headline) && text.contains("unavailable until it is back"), "{text}");
     assert!(text.contains("'reboot host 10.0.0.1'"), "{text}");
 }
 

@@ -3,12 +3,13 @@
 
 use std::fmt::Write as _;
 
-use sim_advice::CredentialError;
+use crate::support::capture::capture;
 use sim_advice::trial::TrialRunner;
 use sim_advice::whatif::{
     Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, WhatifQuestion,
 };
 use sim_core::Span;
+use sim_scenario::capture::CredentialError;
 use sim_scenario::draft;
 
 use super::{NODES, THREE_HOSTS, answer, pool, question, render};
@@ -27,7 +28,7 @@ pub(super) fn ask(listing: &str, faults: &[&str], set: &[&str]) -> WhatifQuestio
         cluster,
         faults: owned(faults),
         overrides: owned(set),
-        rate: 20,
+        rate: Some(20),
         ..question("", 1)
     }
 }
@@ -58,7 +59,8 @@ fn restart_without_persistence_wipes_the_shard() {
 
 #[test]
 fn crash_with_snapshots_loses_only_recent_writes() {
-    let (prediction, text) = report(&ask(SIX_HOSTS, &["kill 10.1.0.11:6379 for 1s"], &[]));
+    let set = ["config.save=3600 1"];
+    let (prediction, text) = report(&ask(SIX_HOSTS, &["kill 10.1.0.11:6379 for 1s"], &set));
     assert!(prediction.trial.lost_writes().median() > 0 && !text.contains("LOST"), "{text}");
     assert_eq!(prediction.trial.kept_keys().median(), 12);
 }
@@ -155,13 +157,20 @@ fn min_replicas_to_write_is_an_outage() {
 #[ignore = "slow"]
 fn replicas_must_be_able_to_authenticate() {
     let check = |conf: &str, set: &[&str]| {
-        let files = |_: &str| Ok(conf.as_bytes().to_vec());
-        let redis_conf = Some("redis.conf".to_owned());
-        WhatifQuestion { redis_conf, files: &files, ..ask(SIX_HOSTS, &[], set) }.check_credentials()
+        let capture = capture(&[SIX_HOSTS, conf]);
+        let settings = capture.settings(&capture.cluster().unwrap());
+        let plan = WhatifQuestion { settings, ..ask(SIX_HOSTS, &[], set) }.cluster_plan();
+        plan.map(drop).map_err(|rejected| rejected.diagnostics[0].message.clone())
     };
-    assert_eq!(check("requirepass a\n# masterauth a", &[]), Err(CredentialError::Missing));
-    assert_eq!(check("", &["config.requirepass=a"]), Err(CredentialError::Missing));
-    assert_eq!(check("requirepass a\nmasterauth b", &[]), Err(CredentialError::Different));
+    assert_eq!(
+        check("requirepass a\n# masterauth a", &[]),
+        Err(CredentialError::Missing.to_string())
+    );
+    assert_eq!(check("", &["config.requirepass=a"]), Err(CredentialError::Missing.to_string()));
+    assert_eq!(
+        check("requirepass a\nmasterauth b", &[]),
+        Err(CredentialError::Different.to_string())
+    );
     for conf in ["requirepass \"\"", "requirepass a\nprimaryauth \"a\""] {
         assert_eq!(check(conf, &[]), Ok(()), "{conf}");
     }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::evidence::host_text;
 use crate::diagnosis::{Diagnosis, Problem, Symptom, symptoms, union};
-use crate::start::CredentialError;
 use sim_core::{NodeId, SLOTS, SlotSet};
+use sim_scenario::capture::CredentialError;
 use sim_scenario::listing::{Evidence, EvidenceKind, ListedHost, NodeListing};
 
 /// Evidence that rules out an all-clear, but is not enough to plan a repair.

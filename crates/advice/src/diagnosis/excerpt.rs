@@ -3,9 +3,8 @@
 use crate::diagnosis::concerns::count_distinct;
 use crate::diagnosis::symptoms::{self, Symptom, SymptomEvidence};
 use crate::diagnosis::{Diagnosis, changes, cluster_info, shared_addresses};
-use sim_scenario::listing::{
-    self, Evidence, EvidenceKind, ListingError, ListingErrorKind, NodeListing,
-};
+use sim_scenario::capture::Capture;
+use sim_scenario::listing::{Evidence, EvidenceKind, ListingError, ListingErrorKind, NodeListing};
 
 /// The symptoms in input from which no cluster can be modelled. It never justifies an all-clear.
 #[derive(Debug)]
@@ -18,11 +17,11 @@ pub struct Excerpt {
 }
 
 impl Excerpt {
-    /// Looks for symptoms in texts that the listing parser rejected with `error`. Returns `None` if
+    /// Looks for symptoms in a capture whose listings were rejected with `error`. Returns `None` if
     /// there are none.
     #[must_use]
-    pub fn read(texts: &[(usize, &str)], error: &ListingError) -> Option<Excerpt> {
-        let (listings, evidences) = listing::fragments(texts);
+    pub fn read(capture: &Capture, error: &ListingError) -> Option<Excerpt> {
+        let (listings, evidences) = capture.fragments();
         let has_only_proposed_layouts = listings.iter().all(|listing| listing.is_planned);
         let has_address_conflict = error.problem == ListingErrorKind::SameAddress;
         let mut excerpt = Excerpt::of(listings, &evidences, has_address_conflict)?;
@@ -43,19 +42,14 @@ impl Excerpt {
             return Some(excerpt);
         }
 
-        if let Some(line) = line_number(texts, error.span.start) {
-            excerpt.parse_error = Some((error.problem.clone(), line));
-        }
+        excerpt.parse_error = Some((error.problem.clone(), capture.line_of(error)));
         Some(excerpt)
     }
 
-    /// Examines the texts of `diagnosis` if the merge describes a cluster that never existed: one
+    /// Examines the capture of `diagnosis` if the merge describes a cluster that never existed: one
     /// node's listings differ, or masters that share an address were treated as replaced.
     #[must_use]
-    pub fn from_inconsistent_merge(
-        texts: &[(usize, &str)],
-        diagnosis: &Diagnosis,
-    ) -> Option<Excerpt> {
+    pub fn from_inconsistent_merge(capture: &Capture, diagnosis: &Diagnosis) -> Option<Excerpt> {
         let has_address_conflict = shared_addresses::explains_lost_addresses(
             &diagnosis.views,
             &diagnosis.merged.without_address,
@@ -63,7 +57,7 @@ impl Excerpt {
         if !has_address_conflict && changes::describe_changes(&diagnosis.views).is_empty() {
             return None;
         }
-        let (listings, evidences) = listing::fragments(texts);
+        let (listings, evidences) = capture.fragments();
         Excerpt::of(listings, &evidences, has_address_conflict)
     }
 
@@ -121,8 +115,28 @@ impl Excerpt {
     }
 }
 
-/// Converts an offset in the combined source to a line number in its file.
-fn line_number(texts: &[(usize, &str)], offset: usize) -> Option<usize> {
-    let (start, text) = texts.iter().rfind(|(start, _)| *start <= offset)?;
-    Some(text.get(..offset - start)?.matches('\n').count() + 1)
+/// A whole cluster or, failing that, the symptoms in a capture.
+#[derive(Debug)]
+pub enum Diagnosed {
+    Complete(Box<Diagnosis>),
+    Partial(Excerpt),
+}
+
+impl Diagnosed {
+    /// Examines a capture as far as its listings allow.
+    ///
+    /// # Errors
+    /// Fails if there is neither a cluster nor a symptom.
+    pub fn read(capture: &Capture) -> Result<Diagnosed, Vec<ListingError>> {
+        match Diagnosis::read(capture) {
+            Ok(diagnosis) => match Excerpt::from_inconsistent_merge(capture, &diagnosis) {
+                Some(excerpt) => Ok(Diagnosed::Partial(excerpt)),
+                None => Ok(Diagnosed::Complete(Box::new(diagnosis))),
+            },
+            Err(errors) => {
+                let excerpt = errors.first().and_then(|error| Excerpt::read(capture, error));
+                excerpt.map(Diagnosed::Partial).ok_or(errors)
+            }
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Finds problems in the node listings of an existing cluster, and suggests fixes.
 //!
-//! [`Diagnosis::read`] parses the listings from one or more nodes, and [`Diagnosis::findings`]
+//! [`Diagnosis::read`] merges the listings from one or more nodes, and [`Diagnosis::findings`]
 //! returns the problems, most severe first. A listing does not determine the cluster's state, so
 //! the `safety` module guards each step that can erase a copy. Simulation then shows that the steps
 //! work in the histories that reproduce the listing.
@@ -41,8 +41,7 @@ pub use crate::diagnosis::advice::{
     RemedyKind, Safeguard, Staleness, TestedRemedy,
 };
 pub use crate::diagnosis::concerns::{Concern, MissingEvidence};
-pub use crate::diagnosis::excerpt::Excerpt;
-pub use crate::diagnosis::options::ZoneError;
+pub use crate::diagnosis::excerpt::{Diagnosed, Excerpt};
 pub use crate::diagnosis::symptoms::Symptom;
 pub use crate::diagnosis::zones::ZoneProblem;
 pub(crate) use advice::RepairPhase;
@@ -55,11 +54,11 @@ pub(crate) use zones::ZoneRisk;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use crate::start::CredentialError;
 use sim_core::{NodeId, Slot, SlotSet, Version};
 use sim_scenario::Directives;
+use sim_scenario::capture::{Capture, CredentialError};
 use sim_scenario::listing::{
-    Evidence, ListedCluster, ListedNode, ListingError, MergedListings, NodeListing, Origin,
+    Evidence, ListedCluster, ListedNode, ListingError, MergedListings, NodeListing,
 };
 
 /// The node listings collected from a cluster, and the combined view derived from them.
@@ -211,22 +210,20 @@ fn stopped_addresses(cluster: &ListedCluster) -> Vec<SocketAddr> {
 }
 
 impl Diagnosis {
-    /// Parses node listings. Each listing comes with its byte offset in the combined source, for
-    /// use in diagnostics.
+    /// Merges the listings of a capture.
     ///
     /// # Errors
     /// Fails if any input is not a valid listing, or if the listings describe different clusters.
-    pub fn read(texts: &[(usize, &str)]) -> Result<Diagnosis, Vec<ListingError>> {
-        let (mut listings, views, evidences) =
-            sim_scenario::listing::read_merged_with_evidence(texts)?;
+    pub fn read(capture: &Capture) -> Result<Diagnosis, Vec<ListingError>> {
+        let (mut listings, views, evidences) = capture.merged()?;
         let (non_members, mut views): (Vec<_>, Vec<_>) =
             views.into_iter().partition(|view| is_from_non_member(view, &listings.cluster));
         evidence::undo_assumptions(&mut listings, &views);
         evidence::confirm_suspects(&mut listings, &views, &evidences);
         evidence::sort_by_address(&mut listings, &mut views);
 
-        let origin = texts.iter().find_map(|(_, text)| Origin::of(text));
-        let version = origin.map_or_else(Version::newest, Origin::version);
+        let detected = capture.settings(&listings.cluster).version;
+        let version = detected.map_or_else(Version::newest, |version| version.name);
         Ok(Diagnosis {
             views,
             signals: evidences,

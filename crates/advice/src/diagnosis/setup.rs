@@ -16,7 +16,9 @@ use sim_node::KnownDifference;
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole, NodeFacts};
 use sim_scenario::plan::{Plan, ScriptBuilder};
 use sim_scenario::step::{ProcessAction, RedisCli, Step};
-use sim_scenario::{ClusterTable, Directive, Located, NodeTable, ScenarioFile, argv};
+use sim_scenario::{
+    ClusterTable, Directive, Located, NodeTable, ScenarioFile, argv, with_node_state,
+};
 
 /// The longest time that the cluster is given to settle after a remedy.
 const HORIZON: Span = Span::secs(180);
@@ -150,13 +152,15 @@ impl Diagnosis {
         }
         let mut state = self.starting_state();
         state.nodes.retain(|node| self.is_outside_history(node.address, &cluster));
+        let mut observed = cluster.clone();
+        observed.nodes.retain(|node| state.nodes.iter().any(|it| it.address == node.address));
         for node in &mut cluster.nodes {
             node.is_up = true;
         }
         assign_unowned_slots(&mut cluster, involved);
 
         // A remedy may also involve servers that are not members yet.
-        let mut file = self.scenario_file(&cluster);
+        let mut file = with_node_state(self.scenario_file(&cluster), &cluster, &observed);
         let mut joining = Vec::new();
         for (address, id) in self.possible_new_members() {
             if involved.contains(&address) {

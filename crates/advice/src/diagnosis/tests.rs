@@ -31,7 +31,8 @@ fn listing(hosts: [u8; 6], flags: &[(usize, &str)]) -> String {
 }
 
 fn read(text: &str) -> Diagnosis {
-    Diagnosis::read(&[(0, text)]).unwrap()
+    let files = [sim_scenario::capture::InputFile::new("nodes.txt", text)];
+    Diagnosis::read(&sim_scenario::read_capture(&files, &sim_scenario::NO_FILES).unwrap()).unwrap()
 }
 
 #[test]

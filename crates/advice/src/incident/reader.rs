@@ -11,6 +11,7 @@ use crate::incident::scan::FileScan;
 use crate::incident::stack::StackTrace;
 use sim_analysis::server_log::fact::LogFact;
 use sim_runner::log_line::{self, LogLevel, LogRole, ServerLine};
+use sim_scenario::capture::LoggedLoads;
 use sim_scenario::draft;
 use sim_scenario::listing::Origin;
 
@@ -170,7 +171,8 @@ pub struct LogReader {
     pub(super) files: Vec<String>,
     pub(super) sources: Vec<LogSource>,
     pub(super) notes: Vec<String>,
-    pub(super) origin: Option<Origin>,
+    pub origin: Option<Origin>,
+    pub loads: LoggedLoads,
     pub(super) lines: u64,
     pub(super) has_dropped: bool,
     /// The lines of each topic, by its name.
@@ -305,6 +307,7 @@ impl LogReader {
         let Some(source) = source else { return };
 
         let message = &record.message;
+        self.loads.read_line(message);
         let fact = LogFact::of(message);
         let role =
             if record.role == LogRole::Unspecified { fact.implied_role() } else { record.role };

@@ -8,6 +8,7 @@ mod action;
 mod score;
 mod shell;
 
+pub use crate::remedy::shell::master_access;
 pub(crate) use action::{Action, FailoverOption};
 pub(crate) use action::{OPEN_SLOT_KEYS, is_replication_working};
 pub(crate) use score::Score;

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use sim_analysis::unknowns::MasterAccess;
 use sim_core::{NodeId, Slot};
 use sim_runner::report::shell;
 use sim_scenario::argv;
-use sim_scenario::listing::{Deployment, ListedCluster, ListedNode, is_synthetic};
+use sim_scenario::listing::{Deployment, Kubernetes, ListedCluster, ListedNode, is_synthetic};
 
 /// The port that redis-cli uses without `-p`.
 const DEFAULT_PORT: u16 = 6_379;
@@ -235,4 +236,24 @@ impl CommandFormatter {
         }
         shell::join(words)
     }
+}
+
+/// Returns the commands that reach the master at `address`, or else the first running master.
+#[must_use]
+pub fn master_access(cluster: &ListedCluster, address: Option<SocketAddr>) -> MasterAccess {
+    let running = cluster.slot_owners().filter(|node| node.is_up);
+    let Some(master) = running.min_by_key(|node| Some(node.address) != address) else {
+        return MasterAccess { cli: "redis-cli".to_owned(), log: None };
+    };
+
+    let mut log = None;
+    if let Some(pod) = &master.facts.pod {
+        let Kubernetes { namespace, container } =
+            cluster.deployment.kubernetes.clone().unwrap_or_default();
+        let mut words = argv!["kubectl", "logs", pod];
+        words.extend(namespace.into_iter().flat_map(|name| argv!["-n", name]));
+        words.extend(container.into_iter().flat_map(|name| argv!["-c", name]));
+        log = Some(shell::join(words));
+    }
+    MasterAccess { cli: CommandFormatter::of(cluster).command(master.address, &[]), log }
 }

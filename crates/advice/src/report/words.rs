@@ -1,12 +1,6 @@
 //! Text helpers shared by the reports.
 
-/// Joins names as `a, b and c`.
-pub(super) fn join_all(names: &[String]) -> String {
-    match names {
-        [most @ .., last] if !most.is_empty() => format!("{} and {last}", most.join(", ")),
-        _ => names.concat(),
-    }
-}
+pub(super) use sim_analysis::trace::format::join_all;
 
 /// Like [`join_all`], but shortens lists of more than four to `a, b and 3 more`.
 pub(super) fn join_names(names: &[String]) -> String {

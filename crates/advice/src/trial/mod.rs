@@ -18,6 +18,7 @@ mod resyncs;
 mod roles;
 mod script;
 mod settling;
+mod write_rate;
 
 pub use crate::trial::keys::{KeyCount, key_in};
 pub use crate::trial::outcome::{FinalNodeState, OutageDetails, ShardOutcome, TrialRun};
@@ -26,3 +27,4 @@ pub use crate::trial::results::{SortedSample, Trial, TrialRunner};
 pub(crate) use keys::{key_slots, running_nodes};
 pub(crate) use outcome::ShardOutage;
 pub(crate) use script::{begin, finish, mark_fault, mark_remedy};
+pub(crate) use write_rate::{real_rate, write_rate};

@@ -18,7 +18,7 @@ use sim_scenario::diagnostic::Diagnostic;
 pub struct TrialRun {
     /// The outcome for each master's slots, in the order of `Plan::masters`.
     pub shards: Vec<ShardOutcome>,
-    /// The number of acknowledged writes that the plan's workloads lost.
+    /// The number of acknowledged writes that are lost, at the cluster's real rate if that is known.
     pub(crate) lost_writes: u64,
     /// Whether the workloads paused during a resync before a later fault, so that more writes would
     /// have been lost than `lost_writes` counts.

@@ -286,7 +286,7 @@ impl TrialProbe<'_> {
         let last_fault = self.activity.borrow().last_fault;
         TrialRun {
             shards: self.shard_outcomes(world, &downtime, fault_at),
-            lost_writes: self.losses.len() as u64,
+            lost_writes: super::write_rate::real_writes(self.plan, self.losses.len() as u64),
             has_sampled_writes: self.first_write_gap.is_some_and(|gap| gap < last_fault),
             down,
             nodes,

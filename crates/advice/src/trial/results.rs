@@ -155,13 +155,16 @@ impl Trial {
     /// is counted until the end of the run.
     #[must_use]
     pub fn outage(&self, shards: &[usize]) -> SortedSample<Span> {
-        self.measure_longest_outage(shards, ShardOutage::length)
+        self.longest_outages(shards)
+            .map(|outage| outage.map_or(Span::ZERO, ShardOutage::length))
+            .collect()
     }
 
-    /// Returns the time from the fault to the start of the longest outage among `shards`.
+    /// Returns the time from the fault to the start of the longest outage among `shards`, for each run
+    /// that has one.
     #[must_use]
     pub(crate) fn outage_start(&self, shards: &[usize]) -> SortedSample<Span> {
-        self.measure_longest_outage(shards, |outage| outage.from)
+        self.longest_outages(shards).flatten().map(|outage| outage.from).collect()
     }
 
     /// Returns the time from the fault to the end of the last outage among `shards`.
@@ -173,15 +176,11 @@ impl Trial {
         })
     }
 
-    /// Measures the longest outage among `shards` in each run.
-    fn measure_longest_outage(
-        &self,
-        shards: &[usize],
-        measure: impl Fn(ShardOutage) -> Span,
-    ) -> SortedSample<Span> {
-        self.sample(|run| {
+    /// Returns the longest outage among `shards` in each run.
+    fn longest_outages(&self, shards: &[usize]) -> impl Iterator<Item = Option<ShardOutage>> {
+        self.results.iter().map(move |run| {
             let outages = shards.iter().flat_map(|&shard| &run.shards[shard].outages).copied();
-            outages.max_by_key(|outage| outage.length()).map_or(Span::ZERO, &measure)
+            outages.max_by_key(|outage| outage.length())
         })
     }
 

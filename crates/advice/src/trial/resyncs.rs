@@ -30,6 +30,12 @@ pub(crate) struct DataPhases {
     pub(crate) loop_limit: Option<ExceededLimit>,
 }
 
+impl DataPhases {
+    pub(crate) fn has_moved_data(self) -> bool {
+        self.has_saved || self.has_loaded || self.has_synced || self.loop_limit.is_some()
+    }
+}
+
 /// The time for which a shard that had a synced replica at the fault has none.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct ReplicaGap {

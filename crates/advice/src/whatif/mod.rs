@@ -21,6 +21,7 @@ mod question;
 mod simultaneous;
 mod symmetry;
 mod targets;
+pub(crate) mod unknowns;
 mod verdict;
 
 pub(crate) use crate::trial::{SortedSample, Trial, TrialRunner};

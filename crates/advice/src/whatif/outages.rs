@@ -79,11 +79,10 @@ impl Prediction {
         groups.into_iter().map(|(_, shards)| shards).collect()
     }
 
-    /// Returns the median number of separate periods in which any of `shards` is unavailable.
+    /// Returns the number of separate periods in which any of `shards` is unavailable.
     #[must_use]
-    pub(crate) fn separate_outages(&self, shards: &[usize]) -> usize {
-        let counts = self.trial.results().iter().map(|run| count_periods(run, shards));
-        SortedSample::from_iter(counts).median()
+    pub(crate) fn separate_outages(&self, shards: &[usize]) -> SortedSample<usize> {
+        self.trial.results().iter().map(|run| count_periods(run, shards)).collect()
     }
 
     /// Returns the largest subset of `shards` that is unavailable at the same time in any run.

@@ -1,6 +1,6 @@
 //! Kubernetes faults: their scheduling, and advice on the settings of the pods.
 
-use crate::trial::{Trial, TrialRunner};
+use crate::trial::{Trial, TrialRun, TrialRunner};
 use crate::whatif::Prediction;
 use sim_core::Span;
 use sim_runner::PodChange;
@@ -88,9 +88,11 @@ pub(super) fn wait(script: &mut ScriptBuilder) {
 /// Returns the number of runs in which a pod was never replaced or never became ready.
 #[must_use]
 pub fn stalled_runs(trial: &Trial) -> usize {
-    let runs = trial.results().iter();
-    runs.filter(|run| run.pods.iter().any(|pod| matches!(pod.change, PodChange::Stalled { .. })))
-        .count()
+    trial.results().iter().filter(|run| has_stalled(run)).count()
+}
+
+pub(super) fn has_stalled(run: &TrialRun) -> bool {
+    run.pods.iter().any(|pod| matches!(pod.change, PodChange::Stalled { .. }))
 }
 
 /// Returns the longest outage, or `None` if any run ends with lasting damage.
@@ -148,7 +150,7 @@ fn outage_with(
 /// Recommends pod settings that mitigate the fault, if any do. For an unknown size, it prefers those
 /// that also work with a slow load.
 pub(super) fn advice(runner: &TrialRunner<'_>, prediction: &Prediction) -> Option<PodAdvice> {
-    let slow = prediction.slow_load.as_deref();
+    let slow = prediction.with_much_data().map(|alternative| &alternative.prediction);
     let for_both = slow.and_then(|slow| advice_for(runner, &[prediction, slow]));
     for_both.or_else(|| advice_for(runner, &[prediction]))
 }

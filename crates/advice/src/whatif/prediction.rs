@@ -3,20 +3,22 @@
 use std::net::SocketAddr;
 
 use crate::remedy::{Action, CommandFormatter, FailoverOption, NodeAccess};
-use crate::settings::SettingsNotes;
-use crate::start::{Disconnection, Link, StartingState};
-use crate::whatif::data::DataSources;
+use crate::settings;
+use crate::start::StartingState;
+use crate::trial::{self, SortedSample};
 use crate::whatif::faults::{self, FaultTimes};
 use crate::whatif::outages::OUTAGE_TOLERANCE;
 use crate::whatif::question::WaitTimes;
 use crate::whatif::symmetry::CanonicalForm;
+use crate::whatif::unknowns::Alternative;
 use crate::whatif::{
     Advice, Case, FaultOutcome, Trial, TrialRunner, WhatifQuestion, advice, names,
 };
-use sim_core::{Span, majority};
+use sim_core::{SLOTS, Span, majority};
 use sim_engine::NodeNo;
+use sim_scenario::capture::SettingsNotes;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::listing::ListedCluster;
+use sim_scenario::listing::{Disconnection, Link, ListedCluster};
 use sim_scenario::plan::Plan;
 
 /// The result of a what-if analysis.
@@ -62,9 +64,8 @@ pub struct Prediction {
     pub settings: SettingsNotes,
     pub(crate) cluster: ListedCluster,
     pub(crate) start: StartingState,
-    pub(crate) data_sources: DataSources,
-    /// The prediction for enough data to load slowly, if a server restarts and the size is unknown.
-    pub(crate) slow_load: Option<Box<Prediction>>,
+    /// The predictions for the ends of the unknown facts that the fault reaches.
+    pub(crate) alternatives: Vec<Alternative>,
 }
 
 /// A line of advice that the operator follows.
@@ -157,6 +158,18 @@ impl Prediction {
         runs.filter(|run| run.nodes.iter().any(|node| node.has_lost_unsaved_writes)).count()
     }
 
+    /// Returns for each run the time in which the affected slots get as many writes as it has lost.
+    pub(crate) fn lost_write_times(&self) -> SortedSample<Span> {
+        let affected = self.affected_masters.iter().map(|&shard| &self.plan.masters[shard].slots);
+        let slots = match affected.map(|slots| u128::from(slots.len())).sum() {
+            0 => u128::from(SLOTS),
+            slots => slots,
+        };
+        let rate = u128::from(trial::write_rate(&self.plan));
+        let time = |lost: u64| u128::from(lost) * u128::from(SLOTS) * 1_000_000 / (rate * slots);
+        self.trial.results().iter().map(|run| Span::micros(time(run.lost_writes) as u64)).collect()
+    }
+
     /// Returns the nodes that the fault leaves paused, and those that it leaves stopped.
     pub(crate) fn paused_and_stopped(&self) -> (Vec<NodeNo>, Vec<NodeNo>) {
         let absent = self.plan.absent();
@@ -187,11 +200,9 @@ impl Prediction {
         run.map_or(self.plan.roster.address(node), |run| run.nodes[node.index()].address)
     }
 
-    /// Keeps the prediction for a slow load, unless a step of the faults fails with it.
-    fn set_slow_load(&mut self, slow: Prediction) {
-        if slow.trial.failure().is_none() {
-            self.slow_load = Some(Box::new(slow));
-        }
+    /// Returns true if the listing or the settings show that clients need a password.
+    pub(crate) fn needs_password(&self) -> bool {
+        self.cluster.deployment.needs_password || self.plan.facts.credentials.has_password
     }
 
     /// Returns true if the fault only targets nodes that are already down.
@@ -231,16 +242,8 @@ impl WhatifQuestion<'_> {
         &self,
         runner: &TrialRunner<'_>,
     ) -> Result<Prediction, Box<Rejected>> {
-        let plan = self.plan()?;
-        let trial = runner.run_with_early_stop(&plan, self.runs);
-        let mut prediction = self.build_prediction(plan, trial);
-        // The faults may leave no time for a slow load within the limit of a run.
-        if let Some(question) = self.with_slow_load(&prediction)
-            && let Ok(slow) = question.predict_without_advice(runner)
-        {
-            prediction.set_slow_load(slow);
-        }
-        Ok(prediction)
+        let case = Case { name: String::new(), faults: self.faults.clone() };
+        Ok(self.predict_cases(&[case], runner)?.remove(0))
     }
 
     /// Answers each case without advice. Of several equivalent cases, only the first is simulated.
@@ -252,6 +255,17 @@ impl WhatifQuestion<'_> {
         cases: &[Case],
         runner: &TrialRunner<'_>,
     ) -> Result<Vec<Prediction>, Box<Rejected>> {
+        let mut predictions = self.predict_as_stated(cases, runner)?;
+        self.add_alternatives(cases, &mut predictions, runner);
+        Ok(predictions)
+    }
+
+    /// Answers each case with the usual value of every unknown fact.
+    pub(super) fn predict_as_stated(
+        &self,
+        cases: &[Case],
+        runner: &TrialRunner<'_>,
+    ) -> Result<Vec<Prediction>, Box<Rejected>> {
         // Validate all cases before simulating any.
         let mut plans = Vec::new();
         for case in cases {
@@ -259,13 +273,14 @@ impl WhatifQuestion<'_> {
         }
 
         // Network settings can make the latency depend on where a node is.
-        let is_network_uniform =
-            !self.overrides.iter().any(|set| set.trim().starts_with("network"));
+        let is_network_uniform = self.settings.stated.network.is_none()
+            && !self.overrides.iter().any(|set| set.trim().starts_with("network"));
+        let may_share_runs = is_network_uniform && cases.len() > 1;
         let start = self.starting_state();
         let mut simulated: Vec<(CanonicalForm, usize)> = Vec::new();
         let mut predictions: Vec<Prediction> = Vec::new();
         for (index, plan) in plans.into_iter().enumerate() {
-            let form = if is_network_uniform { CanonicalForm::of(&plan, &start) } else { None };
+            let form = if may_share_runs { CanonicalForm::of(&plan, &start) } else { None };
 
             // Reuse the results of an equivalent case, if there is one.
             if let Some(form) = &form
@@ -287,33 +302,7 @@ impl WhatifQuestion<'_> {
             }
             predictions.push(self.build_prediction(plan, trial));
         }
-        self.add_slow_loads(cases, &mut predictions, runner);
         Ok(predictions)
-    }
-
-    /// Answers the cases again that depend on an unknown size, with a slow load.
-    fn add_slow_loads(
-        &self,
-        cases: &[Case],
-        predictions: &mut [Prediction],
-        runner: &TrialRunner<'_>,
-    ) {
-        let Some(question) = predictions.iter().find_map(|it| self.with_slow_load(it)) else {
-            return;
-        };
-        let mut repeated_cases = Vec::new();
-        let mut repeated = Vec::new();
-        for (case, prediction) in cases.iter().zip(predictions) {
-            if self.with_slow_load(prediction).is_some() {
-                repeated_cases.push(Case { name: case.name.clone(), faults: case.faults.clone() });
-                repeated.push(prediction);
-            }
-        }
-
-        let answers = question.predict_cases(&repeated_cases, runner).unwrap_or_default();
-        for (prediction, slow) in repeated.into_iter().zip(answers) {
-            prediction.set_slow_load(slow);
-        }
     }
 
     /// Summarises the simulated runs of `plan` as an answer, which has no advice yet.
@@ -339,11 +328,10 @@ impl WhatifQuestion<'_> {
             reboot_time: faults::reboot_time(&plan),
             move_time: faults::move_time(&plan),
             equivalent_case: None,
-            settings: SettingsNotes::default().with_ignored_directives(&plan, &self.cluster),
+            settings: settings::caveats(&self.settings.caveats, &plan, &self.cluster),
             cluster: self.cluster.clone(),
             start: self.starting_state(),
-            data_sources: self.data_sources(&plan),
-            slow_load: None,
+            alternatives: Vec::new(),
             plan,
             trial,
         }

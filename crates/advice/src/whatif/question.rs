@@ -3,23 +3,25 @@
 use std::net::IpAddr;
 
 use crate::remedy::{self, Action};
-use crate::start::{CredentialError, Credentials, Link, StartingState};
+use crate::start::StartingState;
 use crate::trial;
 use crate::whatif::faults::{FAULT_SOURCE_NAME, FaultTimes, has_unhealed_partition};
 use crate::whatif::{hints, simultaneous};
 use sim_core::Span;
 use sim_engine::Fault;
+use sim_scenario::capture::CapturedSettings;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::listing::{ListedCluster, ListedNode};
 use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
 use sim_scenario::step::{NodeCount, ProcessAction, Step, TimedStep};
-use sim_scenario::{FileSource, Files, Source};
+use sim_scenario::{ExistingCluster, FileSource, Located, ScenarioFile, Source, WorkloadTable};
 
-const SETTINGS: &str = "the settings";
 /// The virtual time limit, which is generous because a fault may last for days.
 const LIMIT: &str = "720h";
 /// The number of clients that share the write rate.
 const CLIENTS: u32 = 10;
+/// The writes per second that are simulated by default.
+const RATE: u32 = 200;
 
 /// The input to a what-if analysis.
 #[derive(Clone)]
@@ -27,18 +29,15 @@ pub struct WhatifQuestion<'a> {
     pub cluster: ListedCluster,
     /// The faults to inject, in the syntax of scenario steps.
     pub faults: Vec<String>,
-    /// The name of the cluster's redis.conf. The file is read through `files`.
-    pub redis_conf: Option<String>,
-    /// Each zone's name and hosts.
-    pub zones: Vec<(String, Vec<String>)>,
+    pub settings: CapturedSettings,
     /// Scenario overrides in the form `key=value`.
     pub overrides: Vec<String>,
-    /// The total number of writes per second.
-    pub rate: u32,
+    /// The total number of writes per second. It replaces an observed rate.
+    pub rate: Option<u32>,
     /// The maximum number of runs.
     pub runs: u32,
-    /// Reads the files that the scenario refers to.
-    pub files: Files<'a>,
+    /// Reads the files that the settings refer to.
+    pub files: &'a dyn FileSource,
 }
 
 /// The actions and settings that a mitigation adds to the scenario.
@@ -90,51 +89,31 @@ impl WhatifQuestion<'_> {
         self.plan_with(&Mitigation::default())
     }
 
-    /// Returns the scenario without the faults, reading its files from `files`.
+    /// Returns the scenario without the faults.
     ///
     /// # Errors
-    /// Fails if the settings or the redis.conf are invalid.
-    pub fn settings(&self, files: &dyn FileSource) -> Result<Plan, Box<Rejected>> {
-        self.load(&[], files)
-    }
-
-    fn credentials(&self) -> Credentials {
-        Credentials::read(self.redis_conf.as_deref(), &self.files, &self.overrides)
-    }
-
-    /// Returns true if the listing or the settings show that clients need a password.
-    pub(crate) fn needs_password(&self) -> bool {
-        self.cluster.deployment.needs_password || self.credentials().has_password()
-    }
-
-    /// Checks that replicas can authenticate with their masters, unless INFO shows their links.
-    ///
-    /// # Errors
-    /// Fails if the redis.conf and the overrides require a password that replicas do not send.
-    pub fn check_credentials(&self) -> Result<(), CredentialError> {
-        let Some(error) = self.credentials().error() else { return Ok(()) };
-        let observed = StartingState::of(&self.cluster, None);
-        if observed.nodes.iter().any(|node| node.link == Some(Link::Unknown)) {
-            return Err(error);
-        }
-        Ok(())
+    /// Fails if the settings are invalid.
+    pub fn cluster_plan(&self) -> Result<Plan, Box<Rejected>> {
+        self.load(&[])
     }
 
     pub(super) fn starting_state(&self) -> StartingState {
-        StartingState::with_overrides(&self.cluster, self.credentials().error(), &self.overrides)
+        // The loader rejects passwords that decide about an unknown link.
+        let credential_error = None;
+        StartingState::of(&self.cluster, credential_error)
     }
 
-    fn load(&self, set: &[String], files: &dyn FileSource) -> Result<Plan, Box<Rejected>> {
-        // The simulated servers run without passwords.
-        let mut set = [&self.overrides, set].concat();
-        set.retain(|setting| !Credentials::are_set_by(setting));
+    fn load(&self, set: &[String]) -> Result<Plan, Box<Rejected>> {
+        let existing =
+            ExistingCluster { cluster: &self.cluster, settings: &self.settings, files: self.files };
+        let set = [&self.overrides, set].concat();
+        let mut plan = existing.load_without_passwords(&self.scenario_header(), &set)?;
 
-        let head = self.scenario_header();
-        let mut plan =
-            sim_scenario::load_with_cluster(SETTINGS, head.as_bytes(), &set, &self.cluster, files)?;
-        plan.roster.has_pods = self.cluster.deployment.has_pods();
-        plan.roster.chart = self.cluster.deployment.chart;
-        plan.roster.unready_pods.clone_from(&self.cluster.deployment.unready_pods);
+        if self.rate.is_some() {
+            for node in &mut plan.nodes {
+                node.data.write_commands = None;
+            }
+        }
         Ok(plan)
     }
 
@@ -151,10 +130,8 @@ impl WhatifQuestion<'_> {
         generated: &[TimedStep],
     ) -> Result<Plan, Box<Rejected>> {
         reject_possible_outage(&self.cluster)?;
-        let settings = self.load(&mitigation.overrides, &self.files)?;
-        let mut state = self.starting_state();
-        state.apply_overrides(&mitigation.overrides);
-        let mut script = state.begin_trial(settings);
+        let settings = self.load(&mitigation.overrides)?;
+        let mut script = self.starting_state().begin_trial(settings);
         push_actions(&mut script, &mitigation.in_advance);
 
         trial::mark_fault(&mut script);
@@ -207,29 +184,25 @@ impl WhatifQuestion<'_> {
         plan.ok_or_else(|| hints::add_hints(self, rejected))
     }
 
-    /// Returns the scenario's TOML with an empty script.
-    fn scenario_header(&self) -> String {
-        let conf = match &self.redis_conf {
-            Some(name) => format!("redis-conf = {}\n", quoted(name)),
-            None => String::new(),
-        };
-
-        let mut zones = String::new();
-        if !self.zones.is_empty() {
-            zones.push_str("[cluster.zone-hosts]\n");
-        }
-        for (zone, hosts) in &self.zones {
-            let hosts: Vec<String> = hosts.iter().map(|host| quoted(host)).collect();
-            zones.push_str(&format!("{} = [{}]\n", quoted(zone), hosts.join(", ")));
-        }
-
+    /// Returns the scenario without its nodes and its script.
+    fn scenario_header(&self) -> ScenarioFile {
         // The clients only serve to count lost writes, so they do not retry.
-        let clients = CLIENTS.min(self.rate);
-        let rate_per_client = (self.rate + clients / 2) / clients;
-        format!(
-            "limit = \"{LIMIT}\"\n{conf}[cluster]\n{zones}[[workload]]\nname = \"clients\"\nclients = {clients}\n\
-             rate = {rate_per_client}\npipeline = 20\nretries = 0\nstarted = true\n[script]\nsteps = []\n"
-        )
+        let rate = self.rate.unwrap_or(RATE);
+        let clients = CLIENTS.min(rate);
+        let workload = WorkloadTable {
+            name: Located::new("clients".to_owned()),
+            clients: Some(Located::new(clients)),
+            rate: Some(Located::new((rate + clients / 2) / clients)),
+            pipeline: Some(Located::new(20)),
+            retries: Some(Located::new(0)),
+            started: Some(Located::new(true)),
+            ..WorkloadTable::default()
+        };
+        ScenarioFile {
+            limit: Some(Located::new(LIMIT.to_owned())),
+            workload: vec![Located::new(workload)],
+            ..self.settings.stated.clone()
+        }
     }
 
     /// Returns the sorted IP addresses of all hosts.
@@ -256,11 +229,6 @@ fn push_actions(script: &mut ScriptBuilder, actions: &[Action]) {
     for step in steps {
         script.push(step);
     }
-}
-
-/// Formats `text` as a TOML string.
-fn quoted(text: &str) -> String {
-    toml::Value::String(text.to_owned()).to_string()
 }
 
 /// Removes nodes that are already down from each fault's targets, since a fault may target a whole
@@ -337,12 +305,11 @@ mod tests {
         let question = WhatifQuestion {
             cluster: draft::cluster("nodes.txt", listing).unwrap(),
             faults: Vec::new(),
-            redis_conf: None,
-            zones: Vec::new(),
+            settings: CapturedSettings::default(),
             overrides: argv!["config.cluster-node-timeout=1000"],
-            rate: 10,
+            rate: Some(10),
             runs: 1,
-            files: &|_| Err(String::new()),
+            files: &sim_scenario::NO_FILES,
         };
         let Plan { roster: directory, masters, .. } = question.plan().unwrap();
         let replica = masters[0].replicas[0];
@@ -358,10 +325,13 @@ mod tests {
         let faults = vec![format!("partition {} | rest", directory.name(replica))];
         let typed = WhatifQuestion { faults, ..question.clone() }.plan_with(&change).unwrap();
 
-        let mut file =
-            sim_scenario::parse("", question.scenario_header().as_bytes(), &question.overrides)
-                .unwrap();
-        file.cluster.as_mut().unwrap().value.nodes =
+        let mut file = sim_scenario::parse(
+            "",
+            question.scenario_header().to_toml().unwrap().as_bytes(),
+            &question.overrides,
+        )
+        .unwrap();
+        file.cluster.get_or_insert_default().value.nodes =
             Some(sim_scenario::Located::new(question.cluster.to_string()));
         file.script.value = typed.steps.iter().flat_map(|step| step.lines()).collect();
         let saved = sim_scenario::load("", file.to_toml().unwrap().as_bytes(), &[]).unwrap();

@@ -6,11 +6,12 @@
 //! as the number of slots of each shard to within rounding. Addresses, IDs and epochs may differ:
 //! they only break ties, which the seeds vary anyway.
 
-use crate::start::{Disconnection, StartingState};
+use crate::start::StartingState;
 use crate::trial::{FinalNodeState, Trial, TrialRun};
 use crate::whatif::faults;
 use sim_core::SharedSort;
 use sim_engine::{Fault, NodeNo};
+use sim_scenario::listing::Disconnection;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 

@@ -1,7 +1,5 @@
 //! Expands `each host`, `each zone` and `each master` into one case per target.
 
-use std::collections::BTreeSet;
-
 use crate::whatif::question::Mitigation;
 use crate::whatif::{TrialRunner, WhatifQuestion};
 use sim_core::Span;
@@ -87,7 +85,7 @@ impl WhatifQuestion<'_> {
     pub fn stall_failovers(&self, runner: &TrialRunner<'_>) -> Option<(usize, usize)> {
         const RUNS: u32 = 40;
         let master = self.running_masters().next()?;
-        let master = self.settings(&self.files).ok()?.roster.at(master.address)?;
+        let master = self.cluster_plan().ok()?.roster.at(master.address)?;
         let pause = Step::Process(ProcessAction::Pause, vec![master]).with_duration(Span::secs(4));
 
         let without_faults = WhatifQuestion { faults: Vec::new(), ..self.clone() };
@@ -102,7 +100,7 @@ impl WhatifQuestion<'_> {
         let names = match kind {
             TargetKind::Master => self.running_masters().map(ListedNode::display_name).collect(),
             TargetKind::Host => self.cluster.machines(),
-            TargetKind::Zone => self.zone_names(),
+            TargetKind::Zone => self.cluster.zones(),
         };
 
         let templates = Vec::from_iter(self.faults.iter().map(|text| FaultTemplate::parse(text)));
@@ -121,23 +119,5 @@ impl WhatifQuestion<'_> {
 
     fn running_masters(&self) -> impl Iterator<Item = &ListedNode> {
         self.cluster.nodes.iter().filter(|node| node.is_up && node.slots().is_some())
-    }
-
-    /// Returns the zones that the user has defined, followed by those of the listing.
-    fn zone_names(&self) -> Vec<String> {
-        let mut names: Vec<String> = self.zones.iter().map(|(name, _)| name.clone()).collect();
-
-        // The zones in the listing only apply to nodes that `zones` does not cover.
-        let mut listed = BTreeSet::new();
-        for node in &self.cluster.nodes {
-            let Some(zone) = &node.facts.zone else { continue };
-            let is_covered =
-                self.zones.iter().flat_map(|(_, hosts)| hosts).any(|host| node.is_on(host));
-            if !is_covered && !names.contains(zone) {
-                listed.insert(zone.clone());
-            }
-        }
-        names.extend(listed);
-        names
     }
 }

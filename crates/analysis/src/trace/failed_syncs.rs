@@ -92,6 +92,7 @@ pub fn describe_sync_failure(failure: SyncFailure) -> String {
         SyncFailure::PasswordNotWanted => {
             "`masterauth` was set, but the master had no password".to_owned()
         }
+        SyncFailure::HeldDown => "its replication link was down from the start".to_owned(),
         SyncFailure::RdbVersion(version) => {
             format!("the master sent RDB version {version}, which the replica cannot load")
         }

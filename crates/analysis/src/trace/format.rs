@@ -202,6 +202,15 @@ pub fn approx_bytes(bytes: u64) -> String {
     }
 }
 
+/// Joins names as `a, b and c`.
+#[must_use]
+pub fn join_all(names: &[String]) -> String {
+    match names {
+        [most @ .., last] if !most.is_empty() => format!("{} and {last}", most.join(", ")),
+        _ => names.concat(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

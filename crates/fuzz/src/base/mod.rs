@@ -20,6 +20,7 @@ use crate::base::procedure::ProcedureDryRuns;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::base::topology::Topology;
 use crate::trial::signature::Signature;
+use sim_analysis::unknowns::Variant;
 use sim_core::{Span, Version};
 use sim_engine::settling_bound;
 use sim_scenario::{ScenarioFile, Source};
@@ -66,6 +67,8 @@ pub struct BaseScenario {
     pub(crate) source: Option<Arc<Source>>,
     /// The user's overrides that `file` includes.
     pub(crate) overrides: Vec<String>,
+    /// The ends of the facts that the capture of the cluster does not show.
+    pub(crate) variants: Vec<Variant>,
     /// Whether `auto-wait` has added waits to the script. `file` has them as ordinary steps.
     pub(crate) has_automatic_waits: bool,
 }
@@ -113,6 +116,12 @@ impl BaseScenario {
     #[must_use]
     pub fn with_overrides(self, overrides: Vec<String>) -> BaseScenario {
         BaseScenario { overrides, ..self }
+    }
+
+    /// Records the ends of the unknown facts, which a search of failure domains also tries.
+    #[must_use]
+    pub fn with_variants(self, variants: Vec<Variant>) -> BaseScenario {
+        BaseScenario { variants, ..self }
     }
 
     #[must_use]

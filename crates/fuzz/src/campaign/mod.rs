@@ -18,6 +18,7 @@ pub(crate) mod selection;
 mod setup_cache;
 pub(crate) mod stats;
 mod survival;
+pub(crate) mod unknowns;
 mod upgrades;
 pub(crate) mod verdict;
 

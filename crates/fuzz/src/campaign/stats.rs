@@ -10,6 +10,7 @@ use crate::campaign::failed_step::UncheckedFailure;
 use crate::campaign::fault_free_harm::FaultFreeLoss;
 use crate::campaign::impact::ImpactStats;
 use crate::campaign::procedure::FaultFreeRuns;
+use crate::campaign::unknowns::UnknownFacts;
 pub use crate::causes::failing_cases::FailingCases;
 use crate::causes::triage::FailureIndex;
 use crate::faults::kind::{FaultKind, FaultKindSet};
@@ -106,6 +107,8 @@ pub struct CampaignStats {
     /// The results of the script on a cluster that already has keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) existing_keys: Option<ExistingKeyResults>,
+    #[serde(default, skip_serializing_if = "UnknownFacts::is_empty")]
+    pub(crate) unknowns: UnknownFacts,
     /// Whether `auto-wait` has added waits to the script.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_automatic_waits: bool,
@@ -270,6 +273,9 @@ impl CampaignStats {
             self.fault_free_runs.take().or_else(|| other.fault_free_runs.clone());
         self.failed_step = self.failed_step.take().or_else(|| other.failed_step.clone());
         self.existing_keys = self.existing_keys.take().or_else(|| other.existing_keys.clone());
+        if self.unknowns.is_empty() {
+            self.unknowns = other.unknowns.clone();
+        }
         self.has_automatic_waits |= other.has_automatic_waits;
         self.differences.merge(&other.differences);
         self.incomplete_cases.extend(other.incomplete_cases.clone());

@@ -32,6 +32,8 @@ impl FailOn {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CampaignStatus {
+    /// The search fails at only some ends of a fact that the capture does not show.
+    Undecided,
     BrokenPromise,
     /// The script loses data as written, or one of its steps fails without a check.
     HarmfulScript,
@@ -184,6 +186,9 @@ impl CampaignVerdict {
 
     #[must_use]
     pub fn status(&self, stats: &CampaignStats, findings: &[Finding]) -> CampaignStatus {
+        if stats.unknowns.is_undecided() && self.invariant_failure(stats, findings).is_none() {
+            return CampaignStatus::Undecided;
+        }
         if !self.promise_violations.is_empty() {
             return CampaignStatus::BrokenPromise;
         }

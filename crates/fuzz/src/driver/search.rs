@@ -79,6 +79,8 @@ pub enum UnfinishedWork {
     Remedy,
     /// The examples of each kind of harm.
     Examples,
+    /// The restarts at the ends of the unknown facts.
+    Variants,
     /// The faults during the script.
     Script,
     /// Failures are left to shrink, and `uncovered` of the distinct `violations` have no finding.

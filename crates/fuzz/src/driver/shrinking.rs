@@ -42,6 +42,7 @@ impl CampaignRun {
     ) -> CampaignResult<CampaignOutcome> {
         let watch = Stopwatch::start();
 
+        let unfinished_variants = self.run_variants(lacks_shards);
         let unfinished_script = self.search_script(lacks_shards, limit, observer)?;
 
         // Leave at least a quarter of the time for shrinking.
@@ -56,6 +57,7 @@ impl CampaignRun {
         self.run_experiments(&mut findings, depth, time_left(limit, watch), observer)?;
 
         let mut unfinished = Vec::from_iter(self.remaining_script_run());
+        unfinished.extend(unfinished_variants);
         unfinished.extend(unfinished_script);
         unfinished.extend(unfinished_remedy);
         unfinished.extend(unfinished_examples);
@@ -66,6 +68,25 @@ impl CampaignRun {
         self.save_outcome(&outcome)?;
         self.write_findings(&outcome.findings, FindingsUpdate::ReplaceAll)?;
         Ok(outcome)
+    }
+
+    /// Tries the ends of the unknown facts, once all test cases have run. Returns unfinished work only
+    /// if the campaign was cancelled.
+    fn run_variants(&mut self, lacks_shards: bool) -> Option<UnfinishedWork> {
+        let state = &self.state;
+        let has_all_cases = !lacks_shards && state.gaps().is_empty();
+        let is_due = has_all_cases || self.campaign.has_failing_procedure();
+        if state.stats.unknowns.is_empty() || !is_due || state.has_outdated_results() {
+            return None;
+        }
+
+        let run = || self.campaign.run_variants(&state.stats, self.fail_on, &state.script_lines);
+        let unknowns = self.token.apply_in(&self.thread_pool, run);
+        if self.token.is_cancelled() {
+            return Some(UnfinishedWork::Variants);
+        }
+        self.state.stats.unknowns = unknowns;
+        None
     }
 
     /// Reports the findings that break a promise or are new. Without a scenario, it also

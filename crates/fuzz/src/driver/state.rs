@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::BaseScenario;
 use crate::campaign::script::{SCRIPT_SEED, ScriptResult};
 use crate::campaign::stats::CampaignStats;
+use crate::campaign::unknowns::UnknownFacts;
 use crate::campaign::verdict::{CampaignVerdict, FailOn};
 use crate::campaign::{Campaign, FailingCase, Finding, ShrinkCache, dedup, selection};
 use crate::causes::ExperimentResults;
@@ -57,7 +58,10 @@ impl CampaignState {
             retired_cases: None,
             exhaustive: campaign.profile.exhaustive.as_ref().map(|space| space.bounds().clone()),
             tried_seeds,
-            stats: CampaignStats::default(),
+            stats: CampaignStats {
+                unknowns: UnknownFacts::of(campaign),
+                ..CampaignStats::default()
+            },
             shrink_cache: ShrinkCache::new(),
             evidence: BTreeMap::new(),
             script: None,

@@ -86,6 +86,7 @@ impl BaseScenario {
             procedure: None,
             source: None,
             overrides: Vec::new(),
+            variants: Vec::new(),
             has_automatic_waits: false,
         };
         base.read_script();
@@ -103,6 +104,8 @@ impl BaseScenario {
     pub(super) fn derived_from(self, original: &BaseScenario) -> BaseScenario {
         BaseScenario {
             source: original.source.clone(),
+            overrides: original.overrides.clone(),
+            variants: original.variants.clone(),
             has_automatic_waits: original.has_automatic_waits,
             ..self
         }
@@ -267,6 +270,7 @@ impl BaseScenario {
             procedure: None,
             source: None,
             overrides: Vec::new(),
+            variants: Vec::new(),
             has_automatic_waits: false,
         }
     }

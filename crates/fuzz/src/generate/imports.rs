@@ -1,23 +1,16 @@
 //! Embeds the files that a base scenario refers to, so that its test cases run anywhere.
 
 use crate::trial;
-use sim_scenario::{Directive, Directives, FileSource, Located, ScenarioFile, draft, listing};
+use sim_scenario::{Directive, Directives, FileSource, Located, ScenarioFile, embed_nodes};
 
-/// Replaces the names of a listing and a redis.conf in `file` with their contents. Only the nodes
-/// and the modelled directives are embedded. The passwords of the redis.conf become stand-ins, so
-/// `file` must come from [`sim_scenario::hide_passwords`].
+/// Replaces the names of a capture and a redis.conf in `file` with their contents. Only the nodes,
+/// their state and the modelled directives are embedded. The passwords of the redis.conf become
+/// stand-ins, so `file` must come from [`sim_scenario::hide_passwords`].
 ///
 /// Returns `None` if a file is missing or invalid.
 #[must_use]
-pub fn embed_files(mut file: ScenarioFile, files: &dyn FileSource) -> Option<ScenarioFile> {
-    if let Some(cluster) = &mut file.cluster
-        && let Some(nodes) = &mut cluster.value.nodes
-        && !listing::is_text(&nodes.value)
-    {
-        let contents = files.read(&nodes.value).ok()?;
-        nodes.value = draft::cluster(&nodes.value, &contents).ok()?.to_string();
-    }
-
+pub fn embed_files(file: ScenarioFile, files: &dyn FileSource) -> Option<ScenarioFile> {
+    let file = embed_nodes(file, files)?;
     if file.redis_conf.is_none() {
         return Some(file);
     }

@@ -112,6 +112,7 @@ pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
         "impact": ImpactReport::of(report).map(|impact| impact.record()),
         "domains": SurvivalReport::of(report).map(|survival| survival.domain_records()),
         "partial_cuts": SurvivalReport::of(report).map(|survival| survival.partial_cut_records()),
+        "unknowns": SurvivalReport::of(report).map(|survival| survival.unknown_records()),
         "during_script": ScriptReport::of(report).and_then(|script| script.exposure_record()),
         "procedure": ScriptReport::of(report).and_then(|script| script.procedure_record()),
         "failed_step": stats.unchecked_failure().map(|failure| json!({ "line": failure.line, "step": failure.step, "text": failure.message })),
@@ -167,8 +168,8 @@ fn result(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> Value {
 fn verdict(status: CampaignStatus) -> &'static str {
     use CampaignStatus::{
         BrokenPromise, FailedRestart, FatalFaultDuringScript, HarmfulScript, Incomplete,
-        NewFinding, Passed, UnshrunkViolation, UntestedFault, UntestedPromise, UntestedScript,
-        Violation,
+        NewFinding, Passed, Undecided, UnshrunkViolation, UntestedFault, UntestedPromise,
+        UntestedScript, Violation,
     };
     match status {
         BrokenPromise
@@ -177,9 +178,8 @@ fn verdict(status: CampaignStatus) -> &'static str {
         | FatalFaultDuringScript
         | NewFinding(_)
         | Violation(_) => "failed",
-        Incomplete | UntestedPromise | UntestedFault(_) | UntestedScript | UnshrunkViolation => {
-            "undecided"
-        }
+        Incomplete | Undecided | UntestedPromise | UntestedFault(_) | UntestedScript
+        | UnshrunkViolation => "undecided",
         Passed => "passed",
     }
 }

@@ -132,6 +132,10 @@ impl CampaignReport<'_> {
             CampaignStatus::BrokenPromise => {
                 return format!("FAILED: {}", self.broken_promises(&cases));
             }
+            CampaignStatus::Undecided => {
+                return "UNDECIDED: the verdict depends on a fact that the input does not show"
+                    .to_owned();
+            }
             CampaignStatus::HarmfulScript => {
                 return "FAILED: the script does harm as written".to_owned();
             }

@@ -31,7 +31,8 @@ impl UnsyncedReplica {
             let failure = world.node(replica)?.replication.sync_failure;
             let is_busy =
                 view.is_syncing(replica) || view.is_loading(replica) || view.is_loading(master);
-            if failure.is_none() && is_busy {
+            // A link that was down from the start is no result of the run.
+            if (failure.is_none() && is_busy) || failure == Some(SyncFailure::HeldDown) {
                 continue;
             }
             return Some(UnsyncedReplica {

@@ -98,7 +98,8 @@ impl NewerDirective {
     }
 
     /// Returns the directive of which this directive is a newer name.
-    pub(super) fn old_name(&self) -> Option<&'static str> {
+    #[must_use]
+    pub fn old_name(&self) -> Option<&'static str> {
         match self.name {
             "busy-reply-threshold" => Some("lua-time-limit"),
             "commandlog-execution-slower-than" => Some("slowlog-log-slower-than"),

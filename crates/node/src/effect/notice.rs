@@ -488,6 +488,8 @@ pub enum SyncFailure {
     UserRejected,
     /// `masterauth` is set, but the master's default user has no password.
     PasswordNotWanted,
+    /// `masterauth` is [`SyncFailure::HELD_DOWN_PASSWORD`].
+    HeldDown,
     /// The replica does not accept the version of the master's RDB.
     RdbVersion(u16),
     /// The replica does not know the `VALKEY` signature of the master's RDB.
@@ -497,6 +499,10 @@ pub enum SyncFailure {
 }
 
 impl SyncFailure {
+    /// The `masterauth` of a replica whose real link is down for an unknown reason. Every master rejects
+    /// it, which keeps the link down without affecting the cluster bus.
+    pub const HELD_DOWN_PASSWORD: &str = "link-is-down";
+
     /// Returns true if the replica's credentials do not fit its master.
     #[must_use]
     pub const fn is_authentication(self) -> bool {
@@ -506,6 +512,7 @@ impl SyncFailure {
                 | SyncFailure::PasswordRejected
                 | SyncFailure::UserRejected
                 | SyncFailure::PasswordNotWanted
+                | SyncFailure::HeldDown
         )
     }
 }

@@ -238,7 +238,9 @@ impl Node {
                 warning!(self, ctx, "Unable to AUTH to {master}: -{error}");
 
                 let has_user = self.config.get("masteruser").is_some_and(|user| !user.is_empty());
+                let password = self.config.get("masterauth").unwrap_or_default();
                 let failure = match *error {
+                    _ if password == SyncFailure::HELD_DOWN_PASSWORD => SyncFailure::HeldDown,
                     NO_PASSWORD_CONFIGURED => SyncFailure::PasswordNotWanted,
                     _ if has_user => SyncFailure::UserRejected,
                     _ => SyncFailure::PasswordRejected,

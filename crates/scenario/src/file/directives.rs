@@ -8,6 +8,7 @@ use serde::ser::{Error as _, Serialize, SerializeMap as _, Serializer};
 
 use crate::located::Located;
 use sim_core::SharedSort;
+use sim_node::config;
 
 /// A list of redis.conf directives, in source order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -17,6 +18,22 @@ impl Directives {
     #[must_use]
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Returns the last directive that sets `name`, which may be written as an alias.
+    #[must_use]
+    pub fn last(&self, name: &str) -> Option<&Directive> {
+        let name = canonical_name(name);
+        self.0.iter().rfind(|directive| canonical_name(&directive.name.value) == name)
+    }
+}
+
+/// Returns the name of a directive in Redis 6.2, or else the name itself in lowercase.
+pub(crate) fn canonical_name(name: &str) -> String {
+    let old_name = config::newer_directive(name).and_then(|newer| newer.old_name());
+    match config::find(old_name.unwrap_or(name)) {
+        Some(directive) => directive.name.to_owned(),
+        None => name.to_ascii_lowercase(),
     }
 }
 

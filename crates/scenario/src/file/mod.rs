@@ -15,12 +15,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
 use toml::value::Datetime;
 
+pub(crate) use directives::canonical_name;
 pub use directives::{Directive, Directives};
 pub(crate) use lesson::{CheckTable, FigureTable, LessonTable, QuestionTable};
 pub use script::{RepeatTable, ScriptStep, ScriptTable};
 pub(crate) use test::TestTable;
 
 use crate::located::Located;
+use sim_node::ByteSize;
 
 /// The JSON Schema pattern for a date. The standard `date-time` format would also require a time
 /// and an offset.
@@ -111,6 +113,7 @@ fn date<S: Serializer>(date: &Option<Located<String>>, to: S) -> Result<S::Ok, S
 /// The range of the speeds in a [`DataTable`], in bytes per second.
 pub(crate) const SPEED_MIN: u64 = 100 << 10;
 pub(crate) const SPEED_MAX: u64 = 100 << 30;
+pub(crate) const WRITE_COMMANDS_MAX: u64 = 100_000_000;
 
 /// The size and the write rate of a shard. The simulator spends their time, but holds no such data.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -125,6 +128,9 @@ pub struct DataTable {
     pub save_speed: Option<Located<ByteAmount>>,
     /// The bytes of `size` that a server loads per second. Default: `100mb`.
     pub load_speed: Option<Located<ByteAmount>>,
+    /// The writes that a master acknowledges per second. `sim whatif` counts lost writes at this
+    /// rate. Default: its `--rate`.
+    pub write_commands: Option<Located<u64>>,
 }
 
 /// An amount of data.
@@ -135,6 +141,16 @@ pub enum ByteAmount {
     Text(String),
     /// A number of bytes.
     Bytes(u64),
+}
+
+impl ByteAmount {
+    /// Uses a unit if that loses no precision.
+    pub(crate) fn of(bytes: u64) -> ByteAmount {
+        if bytes == 0 || !bytes.is_multiple_of(1_024) {
+            return ByteAmount::Bytes(bytes);
+        }
+        ByteAmount::Text(ByteSize(bytes).to_string())
+    }
 }
 
 impl Located<ByteAmount> {
@@ -267,10 +283,27 @@ pub struct ClusterTable {
     /// Defects to inject into all nodes, for example `half-is-a-majority`. Default: none.
     pub defects: Option<Located<Vec<Located<String>>>>,
     /// Describes an existing cluster, as an alternative to `masters`. The value is the output of
-    /// CLUSTER NODES, or the name of a file that contains this output.
+    /// CLUSTER NODES, or the name of a file that contains this output. It may also have INFO, pod
+    /// tables and settings, which fill in the keys that the scenario omits.
     pub nodes: Option<Located<String>>,
     /// The hosts in each zone of the existing cluster, for example `a = ["10.0.0.1", "10.0.1.*"]`.
     pub zone_hosts: Option<Located<ZoneHosts>>,
+    /// Whether the nodes are Kubernetes pods, or the options that all pod steps have by default, such
+    /// as `readiness ping`. Default: whether `nodes` shows pods.
+    pub pods: Option<Located<PodsValue>>,
+    /// The pods that are not ready at the start. Default: those in the pod table of `nodes`.
+    pub unready_pods: Option<Located<Vec<String>>>,
+}
+
+/// The value of `pods`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "Pods")]
+pub enum PodsValue {
+    /// Whether the nodes are pods.
+    Exist(bool),
+    /// The default options of pod steps.
+    Options(String),
 }
 
 /// The value of `names` or `addresses`.

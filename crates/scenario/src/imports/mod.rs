@@ -1,15 +1,22 @@
-//! Reads the files that a scenario refers to: a CLUSTER NODES listing, a redis.conf and its
+//! Reads the files that a scenario refers to: the capture of a cluster, a redis.conf and its
 //! includes.
 //!
 //! Each file is added to the scenario's [`Source`], so that errors in it have a location. Scenarios
 //! may be untrusted, so the number and size of the files are limited, and messages never quote a
 //! file outside the scenario's directory.
 
+mod captured;
+mod node_state;
 mod redis_conf;
 
+pub(crate) use captured::{condense, is_modelled_setting, read_nodes};
+pub(crate) use node_state::{break_links, member_table, pin_replicas, set_own};
+
+use crate::capture::CapturedSettings;
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::file::ScenarioFile;
-use crate::listing;
+use crate::facts::Facts;
+use crate::file::{Directives, ScenarioFile};
+use crate::listing::{self, ListedCluster};
 use crate::located::Located;
 use crate::passwords::{self, StandIns};
 use crate::source::{ByteSpan, Source};
@@ -57,10 +64,24 @@ pub(super) enum CredentialUse {
     Skip,
 }
 
+/// A cluster from other files than the scenario's, and its settings.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct CapturedCluster<'a> {
+    /// `None` if the scenario has a stand-in for the cluster.
+    pub(super) cluster: Option<&'a ListedCluster>,
+    pub(super) settings: &'a CapturedSettings,
+}
+
 /// Reads the files of one scenario.
 pub(super) struct Imports<'a> {
     files: &'a dyn FileSource,
-    credentials: CredentialUse,
+    skips_credentials: bool,
+    stand_ins: StandIns,
+    captured: Option<CapturedCluster<'a>>,
+    /// The passwords and user names that the nodes do not get.
+    skipped_credentials: Directives,
+    /// The origin of the facts, if a capture has supplied any.
+    pub(super) facts: Option<Facts>,
     /// The span of each file's text in the source.
     texts: Vec<ByteSpan>,
     reads: usize,
@@ -85,16 +106,24 @@ impl ExternalFile {
     }
 }
 
-fn cluster_version(file: &ScenarioFile) -> Option<Version> {
+pub(crate) fn cluster_version(file: &ScenarioFile) -> Option<Version> {
     let name = file.cluster.as_ref()?.value.version.as_ref()?;
     Some(Version::resolve(&name.value).ok()?.version)
 }
 
 impl<'a> Imports<'a> {
     pub(super) fn new(files: &'a dyn FileSource, credentials: CredentialUse) -> Imports<'a> {
+        let (skips_credentials, stand_ins) = match credentials {
+            CredentialUse::Apply(stand_ins) => (false, stand_ins),
+            CredentialUse::Skip => (true, StandIns::default()),
+        };
         Imports {
             files,
-            credentials,
+            skips_credentials,
+            stand_ins,
+            captured: None,
+            skipped_credentials: Directives::default(),
+            facts: None,
             texts: Vec::new(),
             reads: 0,
             bytes: 0,
@@ -108,27 +137,20 @@ impl<'a> Imports<'a> {
         Imports::new(&crate::NO_FILES, CredentialUse::Apply(StandIns::default()))
     }
 
-    pub(super) fn into_stand_ins(self) -> StandIns {
-        match self.credentials {
-            CredentialUse::Apply(stand_ins) => stand_ins,
-            CredentialUse::Skip => StandIns::default(),
-        }
+    /// Makes the scenario take its cluster from `captured`, instead of its `nodes` key.
+    pub(super) fn with_captured(self, captured: CapturedCluster<'a>) -> Imports<'a> {
+        Imports { captured: Some(captured), ..self }
     }
 
-    fn skips_credentials(&self) -> bool {
-        matches!(self.credentials, CredentialUse::Skip)
+    pub(super) fn into_stand_ins(self) -> StandIns {
+        if self.skips_credentials { StandIns::default() } else { self.stand_ins }
     }
 
     /// Returns the text of a file with stand-ins for its passwords.
     fn replace_passwords(&mut self, text: String) -> String {
-        let mut unused = StandIns::default();
-        let stand_ins = match &mut self.credentials {
-            CredentialUse::Apply(stand_ins) => stand_ins,
-            CredentialUse::Skip => &mut unused,
-        };
         let credentials = passwords::in_redis_conf(&text);
-        stand_ins.add_imported(&credentials);
-        passwords::rewrite(&text, &credentials, stand_ins).unwrap_or(text)
+        self.stand_ins.add_imported(&credentials);
+        passwords::rewrite(&text, &credentials, &self.stand_ins).unwrap_or(text)
     }
 
     /// Replaces the file names in `file` with the contents of the files. Returns notes about
@@ -139,19 +161,30 @@ impl<'a> Imports<'a> {
         source: &mut Source,
         errors: &mut Vec<Diagnostic>,
     ) -> Vec<String> {
-        if let Some(cluster) = &mut file.cluster
-            && let Some(nodes) = &mut cluster.value.nodes
-        {
-            match self.text_of(nodes, listing::is_text(&nodes.value), source) {
-                Ok(text) => *nodes = text,
-                Err(error) => {
-                    errors.push(error.with_topic(Topic::Structure));
-                    // Any further error about the cluster would only be a consequence of this one.
-                    file.cluster = None;
-                }
-            }
+        if let Some(captured) = self.captured {
+            return self.resolve_captured(captured, None, file, source, errors);
         }
 
+        let Some(nodes) = file.cluster.as_mut().and_then(|cluster| cluster.value.nodes.as_mut())
+        else {
+            return self.resolve_redis_conf(file, source, errors);
+        };
+        let reference = source.inside_quotes(&nodes.span);
+        let text = self.text_of(nodes, listing::is_text(&nodes.value), source);
+        match text.and_then(|text| read_nodes(text, nodes, source)) {
+            Ok(Some((cluster, settings))) => {
+                let captured = CapturedCluster { cluster: Some(&cluster), settings: &settings };
+                let notes = self.resolve_captured(captured, Some(&reference), file, source, errors);
+                break_links(file, &cluster);
+                return notes;
+            }
+            Ok(None) => {}
+            Err(error) => {
+                errors.push(error.with_topic(Topic::Structure));
+                // Any further error about the cluster would only be a consequence of this one.
+                file.cluster = None;
+            }
+        }
         self.resolve_redis_conf(file, source, errors)
     }
 
@@ -180,10 +213,12 @@ impl<'a> Imports<'a> {
 
         // An unknown version is reported when the nodes are built.
         let version = cluster_version(file).unwrap_or_default();
-        let settings = redis_conf::read(&text, version, source, self, errors);
+        let settings =
+            redis_conf::read(&text, version, self.skips_credentials, source, self, errors);
 
         // The directives in `[config]` come last, so that they take precedence.
         file.config.0.splice(0..0, settings.directives);
+        self.skipped_credentials.0.splice(0..0, settings.skipped_credentials);
         self.unrecognised = settings.unrecognised;
         settings.notes
     }
@@ -233,6 +268,18 @@ impl<'a> Imports<'a> {
             return Err(Diagnostic::new(message, reference.clone(), label).maybe_hint(hint));
         }
 
+        Ok(self.add_text(name, text, self.files.is_outside(name).then_some(reference), source))
+    }
+
+    /// Adds the text of a file to the source. `outside_reference` is the place that refers to the file,
+    /// if that is outside the scenario's directory.
+    fn add_text(
+        &mut self,
+        name: &str,
+        text: String,
+        outside_reference: Option<&ByteSpan>,
+        source: &mut Source,
+    ) -> Located<String> {
         let text = self.replace_passwords(text);
         let start = source.add(name, text.clone());
         let span = start..start + text.len();
@@ -240,14 +287,14 @@ impl<'a> Imports<'a> {
 
         // Files outside the scenario's directory are never quoted, so record where to report their
         // errors instead.
-        if self.files.is_outside(name) {
+        if let Some(reference) = outside_reference {
             let referenced_at = match self.external_file_at(reference) {
                 Some(including_file) => including_file.referenced_at.clone(),
                 None => reference.clone(),
             };
             self.external_files.push(ExternalFile { text: span.clone(), referenced_at });
         }
-        Ok(Located { span, value: text })
+        Located { span, value: text }
     }
 
     /// Reads a file or lists a directory, within the limits.

@@ -2,7 +2,7 @@
 
 use crate::listing::host::{self, ListedHost};
 use crate::listing::lines::TextLine;
-use crate::listing::{Kubernetes, entry, noise};
+use crate::listing::{Kubernetes, ListedNode, entry, noise};
 
 /// The node that a command was sent to, as far as the text shows it.
 #[derive(Debug, Clone, Default)]
@@ -52,6 +52,44 @@ impl CommandTarget {
             self.port = Some(port);
         }
     }
+
+    /// Returns the index of the node that this is, if only one matches. `own_port` is the port that
+    /// the reply shows.
+    pub(super) fn find(&self, nodes: &[ListedNode], own_port: Option<u16>) -> Option<usize> {
+        let port = self.port.or(own_port);
+        let has_port = |node: &ListedNode| port.is_none_or(|port| port == node.address.port());
+        let host = self.host.as_ref().map(|host| match host {
+            ListedHost::Ip(ip) => ip.to_string(),
+            ListedHost::Name(name) => name.clone(),
+        });
+        let is_on_host = |node: &ListedNode| host.as_ref().is_some_and(|host| node.is_on(host));
+
+        find_unique(nodes, |node| self.pod.is_some() && node.facts.pod == self.pod)
+            .or_else(|| find_unique(nodes, |node| is_on_host(node) && has_port(node)))
+            .or_else(|| find_unique(nodes, has_port))
+    }
+}
+
+/// Returns the index of the node to which a command line was sent. `own_port` is the port that its
+/// reply shows.
+pub(crate) fn queried_node(
+    command: &str,
+    own_port: Option<u16>,
+    nodes: &[ListedNode],
+) -> Option<usize> {
+    let mut target = CommandTarget::default();
+    target.read_line(TextLine { text: command, at: 0 });
+    target.find(nodes, own_port)
+}
+
+/// Returns the index of the matching node, if there is exactly one.
+pub(super) fn find_unique(
+    nodes: &[ListedNode],
+    matches: impl Fn(&ListedNode) -> bool,
+) -> Option<usize> {
+    let index = nodes.iter().position(&matches)?;
+    let is_unique = !nodes[index + 1..].iter().any(matches);
+    is_unique.then_some(index)
 }
 
 /// Returns the host and port in a redis-cli prompt, or in the prefix that `--cluster call` prints.

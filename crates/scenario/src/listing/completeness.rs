@@ -1,7 +1,7 @@
 //! Rejects listings that do not describe a whole, existing cluster. Otherwise a line that was not
 //! pasted would be reported as a failed master, a missing replica or unassigned slots.
 
-use crate::listing::sources::Sources;
+use crate::listing::sources::Listings;
 use crate::listing::views::ListingKind;
 use crate::listing::{
     EvidenceKind, ListedCluster, ListingError, ListingErrorKind, MergedListings, NodeListing,
@@ -30,7 +30,7 @@ pub(super) fn reject_filtered(
 /// Fails if lines seem to have been lost when the listings were copied: they lack nodes or slots
 /// that the server or redis-cli would have printed.
 pub(super) fn reject_truncated(
-    sources: &Sources,
+    sources: &Listings,
     listings: &MergedListings,
 ) -> Result<(), Vec<ListingError>> {
     let lacks_masters = !listings.unowned.is_empty() || !listings.missing.is_empty();
@@ -90,7 +90,7 @@ fn is_truncated_check(view: &NodeListing, has_unreported_gap: bool) -> bool {
 
 /// Drops the proposals of `--cluster create` if another listing shows the outcome. Fails if there is
 /// none, and the command did not succeed.
-pub(super) fn discard_create_proposals(sources: &mut Sources) -> Result<(), Vec<ListingError>> {
+pub(super) fn discard_create_proposals(sources: &mut Listings) -> Result<(), Vec<ListingError>> {
     if sources.views.iter().any(|view| !view.is_planned) {
         sources.views.retain(|view| !view.is_planned);
         return Ok(());

@@ -149,7 +149,7 @@ impl<'t> Columns<'_, 't> {
 const TRAILING_PUNCTUATION: [char; 9] = ['*', '"', '\'', '`', ',', ';', '\\', '|', ')'];
 
 /// Returns true if `word` looks like `10.0.0.1:6379@16379,db1`.
-pub(super) fn is_endpoint(word: &str) -> bool {
+pub(crate) fn is_endpoint(word: &str) -> bool {
     let address = word.split([',', '@']).next().unwrap_or_default();
     let port = address.rsplit_once(':').map_or("", |(_, port)| port);
     !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit())

@@ -70,6 +70,11 @@ pub struct NodeInfo {
     pub has_other_databases: Option<bool>,
     /// The bytes that count towards `maxmemory`.
     pub used_memory: Option<u64>,
+    /// The bytes that a save or a load has to process.
+    pub data_memory: Option<u64>,
+    pub unsaved: Option<UnsavedChanges>,
+    /// `instantaneous_ops_per_sec`.
+    pub commands_per_second: Option<u64>,
     /// `maxmemory`, which is 0 if there is no limit.
     pub memory_limit: Option<u64>,
     pub uptime_seconds: Option<u64>,
@@ -84,6 +89,13 @@ pub struct NodeInfo {
     pub promotion_offset: Option<u64>,
     /// The server and its version.
     pub origin: Option<Origin>,
+}
+
+/// The changes of a node's data since its last save, or else since its start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct UnsavedChanges {
+    pub count: u64,
+    pub seconds: u64,
 }
 
 /// A line such as `slave0:ip=10.0.0.4,port=6379,state=online` in a master's INFO output.

@@ -104,7 +104,7 @@ fn parse(digits: &str) -> Option<NodeId> {
 }
 
 /// Parses a full ID at the end of `word`, ignoring leading quotes or brackets.
-pub(super) fn parse_full(word: &str) -> Option<NodeId> {
+pub(crate) fn parse_full(word: &str) -> Option<NodeId> {
     let (before, digits) = word.split_at_checked(word.len().checked_sub(DIGITS)?)?;
     if before.ends_with(char::is_alphanumeric) {
         return None;

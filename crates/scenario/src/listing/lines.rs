@@ -78,7 +78,7 @@ pub(super) fn lines(text: &str) -> Vec<TextLine<'_>> {
 }
 
 /// Replaces ANSI colour codes with spaces, which preserves the byte offsets of the remaining text.
-pub(super) fn without_colours(text: &str) -> Cow<'_, str> {
+pub(crate) fn without_colours(text: &str) -> Cow<'_, str> {
     const ESCAPE: &str = "\u{1b}[";
     if !text.contains(ESCAPE) {
         return Cow::Borrowed(text);

@@ -16,6 +16,7 @@ mod completeness;
 mod concatenation;
 mod data;
 mod deployment;
+mod diagnostics;
 mod display;
 mod entry;
 mod epoch;
@@ -27,11 +28,13 @@ mod ids;
 mod info;
 mod line;
 mod lines;
+mod link;
 mod merge;
 mod new_ids;
 mod noise;
 mod origin;
 mod outage;
+mod persistence;
 mod pods;
 mod reply;
 mod restarts;
@@ -41,6 +44,7 @@ mod suspicion;
 mod tables;
 mod values;
 mod views;
+mod zones;
 
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -52,25 +56,33 @@ pub use crate::listing::entry::{
 pub use crate::listing::error::{ListingError, ListingErrorKind};
 pub use crate::listing::evidence::{Evidence, EvidenceKind};
 pub use crate::listing::facts::{
-    Deployment, Kubernetes, ManagedService, NodeFacts, NodeInfo, ReplicaInfo,
+    Deployment, Kubernetes, ManagedService, NodeFacts, NodeInfo, ReplicaInfo, UnsavedChanges,
 };
 pub use crate::listing::host::{ListedHost, is_synthetic};
 pub use crate::listing::line::NodeLine;
+pub use crate::listing::link::{Disconnection, Link, LinkAge};
 pub use crate::listing::merge::MergedListings;
 pub use crate::listing::origin::Origin;
 pub use crate::listing::session::PastedSession;
+pub use crate::listing::sources::Listings;
 pub use crate::listing::views::NodeListing;
+pub use crate::listing::zones::ZoneError;
+pub(crate) use crate::listing::{
+    command::queried_node, data::rounded, diagnostics::listing_diagnostics, diagnostics::span_in,
+    entry::is_endpoint, ids::parse_full as parse_node_id, lines::without_colours,
+    noise::is_field_name, session::starts_with_prompt,
+};
 
-use crate::listing::sources::Sources;
-use sim_core::{NodeId, SlotSet};
+use sim_core::{NodeId, SharedSort, SlotSet};
 
 /// What a listing will be used for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ListingUse {
+pub enum ListingUse {
     /// The listing is used to build a scenario. Scenarios are saved and rerun, so the same text
     /// must always yield the same nodes.
     Scenario,
     /// The listing is used to analyse the cluster's current state, as in `whatif` and `diagnose`.
+    /// A node flagged `fail?` counts as running unless there is stronger evidence.
     Analysis,
 }
 
@@ -79,7 +91,7 @@ pub(crate) type TextRange = Range<usize>;
 
 /// A cluster parsed from a listing, in which every slot has an owner and every replica has a
 /// master.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ListedCluster {
     /// The nodes, in order of first appearance.
     pub nodes: Vec<ListedNode>,
@@ -92,7 +104,7 @@ pub struct ListedCluster {
     pub notes: Vec<String>,
     pub deployment: Deployment,
     /// Whether the input shows a lost quorum or `cluster_state:fail` that `nodes` do not reflect.
-    /// Only [`read_for_analysis`] and [`read_files_for_analysis`] set this.
+    /// Only a listing that is read for analysis sets this.
     pub may_be_down: bool,
 }
 
@@ -123,6 +135,34 @@ pub enum ListedRole {
 }
 
 impl ListedCluster {
+    /// Puts the masters in the order of their slots, and the other nodes in that of their names. Each
+    /// server lists the nodes in another order, which must not affect a simulation.
+    pub(crate) fn sort(&mut self) {
+        self.nodes.shared_sort_by_key(|node| {
+            let first_slot = node.slots().and_then(|slots| slots.iter().next());
+            // Made-up addresses are assigned in the order of the lines.
+            let ip = Some(node.address.ip()).filter(|&ip| !is_synthetic(ip));
+            (first_slot.is_none(), first_slot, ip, node.host_name.clone(), node.address.port())
+        });
+    }
+
+    /// Returns the masters that own slots.
+    pub fn slot_owners(&self) -> impl Iterator<Item = &ListedNode> + Clone {
+        self.nodes.iter().filter(|node| node.slots().is_some())
+    }
+
+    /// Returns the replicas that must not migrate to a master without a replica. None has done so in
+    /// the real cluster, but one would at the start of a simulation.
+    pub(crate) fn pinned_replicas(&self) -> Vec<&ListedNode> {
+        let replicas_of = |master: &ListedNode| {
+            Vec::from_iter(self.nodes.iter().filter(|node| node.master() == Some(master.id)))
+        };
+        if self.slot_owners().all(|master| !replicas_of(master).is_empty()) {
+            return Vec::new();
+        }
+        self.nodes.iter().map(replicas_of).filter(|replicas| replicas.len() > 1).flatten().collect()
+    }
+
     /// Returns a note that explains the synthetic IP addresses, if there are any. Simulated nodes
     /// only print IP addresses, so each hostname is assigned a synthetic address.
     #[must_use]
@@ -189,103 +229,67 @@ pub fn is_text(text: &str) -> bool {
 /// # Errors
 /// Fails if the format is not recognised or the listing is incomplete.
 pub fn read(text: &str) -> Result<ListedCluster, Vec<ListingError>> {
-    read_files(&[(0, text)])
+    Listings::read(&[(0, text)]).cluster(ListingUse::Scenario)
 }
 
-/// Like [`read`], but for several texts, each with its offset in the combined source. Only one of
-/// them needs to have a listing.
-///
-/// # Errors
-/// Fails if a format is not recognised or the listing is incomplete.
-pub fn read_files(texts: &[(usize, &str)]) -> Result<ListedCluster, Vec<ListingError>> {
-    read_for(texts, ListingUse::Scenario)
-}
+impl Listings {
+    /// Merges the listings into a cluster.
+    ///
+    /// # Errors
+    /// Fails if a format is not recognised or the listing is incomplete.
+    pub fn cluster(mut self, purpose: ListingUse) -> Result<ListedCluster, Vec<ListingError>> {
+        if !self.errors.is_empty() {
+            return Err(self.errors);
+        }
 
-/// Like [`read`], but for analysing the cluster's current state.
-///
-/// [`read`] treats every node flagged `fail?` as down. This function treats such a node as running
-/// unless there is stronger evidence.
-///
-/// # Errors
-/// Fails if the format is not recognised or the listing is incomplete.
-pub fn read_for_analysis(text: &str) -> Result<ListedCluster, Vec<ListingError>> {
-    read_files_for_analysis(&[(0, text)])
-}
-
-/// Like [`read_for_analysis`], but for several texts (see [`read_files`]).
-///
-/// # Errors
-/// Fails if a format is not recognised or the listing is incomplete.
-pub fn read_files_for_analysis(
-    texts: &[(usize, &str)],
-) -> Result<ListedCluster, Vec<ListingError>> {
-    read_for(texts, ListingUse::Analysis)
-}
-
-fn read_for(
-    texts: &[(usize, &str)],
-    purpose: ListingUse,
-) -> Result<ListedCluster, Vec<ListingError>> {
-    let mut sources = Sources::read(texts);
-    if !sources.errors.is_empty() {
-        return Err(sources.errors);
+        let mut cluster = merge::merge(&self.views, purpose)?;
+        if purpose == ListingUse::Analysis {
+            completeness::reject_filtered(&self.views, &cluster)?;
+        }
+        self.add_metadata(&mut cluster)?;
+        cluster.notes.append(&mut self.comment_notes);
+        if purpose == ListingUse::Analysis {
+            cluster.may_be_down = outage::is_outage_possible(&cluster, &self.views, &self.signals);
+        }
+        Ok(cluster)
     }
 
-    let mut cluster = merge::merge(&sources.views, purpose)?;
-    if purpose == ListingUse::Analysis {
-        completeness::reject_filtered(&sources.views, &cluster)?;
+    /// Merges the listings, tolerating unassigned slots and missing nodes. Also returns each listing,
+    /// and the evidence: error messages, warnings and other unexpected text around them.
+    ///
+    /// # Errors
+    /// Fails if an input is not a valid listing, or if the listings describe different clusters.
+    pub fn merged(
+        mut self,
+    ) -> Result<(MergedListings, Vec<NodeListing>, Vec<Evidence>), Vec<ListingError>> {
+        // Unrecognised lines are tolerated, unless the listing turns out to be incomplete.
+        if self.errors.iter().any(|error| error.problem != ListingErrorKind::NoNode) {
+            return Err(self.errors);
+        }
+        completeness::discard_create_proposals(&mut self)?;
+        let has_masked_hosts = addresses::replace_masked_hosts(&mut self.views);
+
+        // A node without peers is not merged into the cluster, but its listing is still returned.
+        let mut isolated_views = addresses::split_off_isolated_nodes(&mut self.views);
+        let mut listings = merge::merge_with_assumptions(&self.views, ListingUse::Analysis)?;
+        self.views.append(&mut isolated_views);
+        completeness::reject_filtered(&self.views, &listings.cluster)?;
+        completeness::reject_truncated(&self, &listings)?;
+
+        self.add_metadata(&mut listings.cluster)?;
+        if has_masked_hosts {
+            let note =
+                "some hosts are redacted, so each is named HOST-OF- and the start of its node's ID";
+            listings.cluster.notes.push(note.to_owned());
+        }
+        Ok((listings, self.views, self.signals))
     }
-    sources.add_metadata(&mut cluster)?;
-    cluster.notes.append(&mut sources.comment_notes);
-    if purpose == ListingUse::Analysis {
-        cluster.may_be_down =
-            outage::is_outage_possible(&cluster, &sources.views, &sources.signals);
+
+    /// Returns the valid entries and the evidence, even if [`Listings::merged`] rejects them.
+    #[must_use]
+    pub fn fragments(mut self) -> (Vec<NodeListing>, Vec<Evidence>) {
+        self.add_unassigned_signals();
+        addresses::replace_masked_hosts(&mut self.views);
+        (self.views, self.signals)
     }
-    Ok(cluster)
-}
-
-/// Parses several listings of one cluster, tolerating unassigned slots and missing nodes. Each text
-/// comes with its offset in the combined source.
-pub fn read_merged(
-    texts: &[(usize, &str)],
-) -> Result<(MergedListings, Vec<NodeListing>), Vec<ListingError>> {
-    read_merged_with_evidence(texts).map(|(survey, listings, _)| (survey, listings))
-}
-
-/// Like [`read_merged`], but also returns the evidence: error messages, warnings and other unexpected
-/// text around the listings.
-pub fn read_merged_with_evidence(
-    texts: &[(usize, &str)],
-) -> Result<(MergedListings, Vec<NodeListing>, Vec<Evidence>), Vec<ListingError>> {
-    let mut sources = Sources::read(texts);
-    // Unrecognised lines are tolerated, unless the listing turns out to be incomplete.
-    if sources.errors.iter().any(|error| error.problem != ListingErrorKind::NoNode) {
-        return Err(sources.errors);
-    }
-    completeness::discard_create_proposals(&mut sources)?;
-    let has_masked_hosts = addresses::replace_masked_hosts(&mut sources.views);
-
-    // A node without peers is not merged into the cluster, but its listing is still returned.
-    let mut isolated_views = addresses::split_off_isolated_nodes(&mut sources.views);
-    let mut listings = merge::merge_with_assumptions(&sources.views, ListingUse::Analysis)?;
-    sources.views.append(&mut isolated_views);
-    completeness::reject_filtered(&sources.views, &listings.cluster)?;
-    completeness::reject_truncated(&sources, &listings)?;
-
-    sources.add_metadata(&mut listings.cluster)?;
-    if has_masked_hosts {
-        let note =
-            "some hosts are redacted, so each is named HOST-OF- and the start of its node's ID";
-        listings.cluster.notes.push(note.to_owned());
-    }
-    Ok((listings, sources.views, sources.signals))
-}
-
-/// Returns the valid entries and the evidence in texts that [`read_merged`] may reject.
-#[must_use]
-pub fn fragments(texts: &[(usize, &str)]) -> (Vec<NodeListing>, Vec<Evidence>) {
-    let mut sources = Sources::read(texts);
-    sources.add_unassigned_signals();
-    addresses::replace_masked_hosts(&mut sources.views);
-    (sources.views, sources.signals)
 }

@@ -275,7 +275,7 @@ fn is_field(text: &str) -> bool {
 }
 
 /// Matches the name of an INFO field. Error codes and module commands may be in uppercase.
-pub(super) fn is_field_name(name: &str) -> bool {
+pub(crate) fn is_field_name(name: &str) -> bool {
     let (prefix, suffix) = name.split_once('_').unwrap_or((name, ""));
     !prefix.is_empty()
         && prefix.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'|' | b'-'))
@@ -327,13 +327,16 @@ pub(super) fn is_redis_prompt(text: &str) -> bool {
     first.split_once('>').is_some_and(|(address, _)| entry::is_endpoint(address))
 }
 
-fn is_prompt(text: &str) -> bool {
+/// Matches a prompt that names a host, as in `[root@db1 ~]#cat nodes.conf`.
+pub(super) fn has_host_prompt(text: &str) -> bool {
     let first = text.split_whitespace().next().unwrap_or_default();
-    // A shell prompt, as in `[root@db1 ~]#cat nodes.conf`.
-    let is_shell_prompt = text.starts_with('[') && (text.contains("]#") || text.contains("]$"));
+    let is_bracketed = text.starts_with('[') && (text.contains("]#") || text.contains("]$"));
     let is_user_prompt = first.contains('@') && first.ends_with(['#', '$']);
-    let ends = text.ends_with(['#', '$', '%', '>']);
-    is_redis_prompt(text) || is_shell_prompt || is_user_prompt || ends
+    is_redis_prompt(text) || is_bracketed || is_user_prompt
+}
+
+fn is_prompt(text: &str) -> bool {
+    has_host_prompt(text) || text.ends_with(['#', '$', '%', '>'])
 }
 
 /// Extracts the queried host from a line such as `10.0.0.1:6379> cluster nodes` or

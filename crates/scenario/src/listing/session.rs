@@ -133,6 +133,11 @@ impl PastedSession {
     }
 }
 
+/// Returns true if a line starts with the prompt of a shell or of redis-cli.
+pub(crate) fn starts_with_prompt(text: &str) -> bool {
+    has_shell_prompt(text) || noise::has_host_prompt(text)
+}
+
 fn has_shell_prompt(text: &str) -> bool {
     text.split_once(' ').is_some_and(|(first, _)| first.ends_with(['$', '❯']) || first == "%")
 }

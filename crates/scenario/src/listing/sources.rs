@@ -4,14 +4,14 @@ use crate::listing::concatenation::Concatenation;
 use crate::listing::info::{self, InfoReply};
 use crate::listing::tables::Tables;
 use crate::listing::{
-    Deployment, Evidence, EvidenceKind, ListedCluster, ListingError, ListingErrorKind, NodeListing,
-    TextRange, addresses, deployment, epoch, lines, pods, views,
+    Deployment, Evidence, EvidenceKind, ListedCluster, ListedHealth, ListingError,
+    ListingErrorKind, NodeListing, TextRange, addresses, deployment, epoch, lines, pods, views,
 };
 use sim_core::NodeId;
 
 /// The parsed contents of all input files.
-#[derive(Debug, Default)]
-pub(super) struct Sources {
+#[derive(Debug, Clone, Default)]
+pub struct Listings {
     pub(super) views: Vec<NodeListing>,
     pub(super) signals: Vec<Evidence>,
     /// Notes about ignored lines, for the commands that do not report `signals`.
@@ -26,10 +26,11 @@ pub(super) struct Sources {
     notes: Vec<String>,
 }
 
-impl Sources {
+impl Listings {
     /// Parses as much as possible of the texts, each with its offset in the combined source.
-    pub(super) fn read(texts: &[(usize, &str)]) -> Sources {
-        let mut sources = Sources::default();
+    #[must_use]
+    pub fn read(texts: &[(usize, &str)]) -> Listings {
+        let mut sources = Listings::default();
 
         // Take out the `kubectl get` tables first, so that they are not parsed as listings.
         let mut input = Concatenation::default();
@@ -86,6 +87,17 @@ impl Sources {
         self.views = parsed.views;
         self.notes = parsed.notes;
         self.errors = parsed.errors;
+    }
+
+    /// Attributes the only listing to a running node, if it has no `myself`. That of a scenario needs none.
+    pub(crate) fn assume_own_entry(&mut self) {
+        if let [view] = &mut self.views[..]
+            && view.lacks_own_entry()
+            && let Some(entry) =
+                view.entries.iter_mut().find(|entry| entry.flags.health == ListedHealth::Healthy)
+        {
+            entry.flags.myself = true;
+        }
     }
 
     /// Adds the signals in tables and INFO replies, for input from which no cluster can be merged.

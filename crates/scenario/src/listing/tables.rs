@@ -8,7 +8,7 @@ use crate::listing::restarts::Restarts;
 use crate::listing::{ListingError, ListingErrorKind, TextRange, host, ids};
 
 /// A row of a pod table.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Pod {
     pub(super) name: String,
     pub(super) namespace: Option<String>,
@@ -23,7 +23,7 @@ pub(super) struct Pod {
 }
 
 /// The rows of all tables in the input.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Tables {
     pub(super) pods: Vec<Pod>,
     /// The zone of each worker in a node table.

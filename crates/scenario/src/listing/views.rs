@@ -27,7 +27,7 @@ pub(crate) enum ListingKind {
 }
 
 /// One node's view of the cluster.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct NodeListing {
     pub entries: Vec<ListedEntry>,
     /// The queried host, if the text shows it.

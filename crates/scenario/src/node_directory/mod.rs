@@ -361,6 +361,13 @@ pub(crate) fn looks_like_name(word: &str) -> bool {
         && word.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
 }
 
+/// Returns true if `name` is valid for a zone, a host or a server label.
+#[must_use]
+pub fn is_group_name(name: &str) -> bool {
+    let is_word = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
+    !name.is_empty() && name.chars().all(is_word)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

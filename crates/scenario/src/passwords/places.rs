@@ -2,6 +2,7 @@
 
 use toml::de::DeValue;
 
+use crate::capture;
 use crate::node_directory::NodeDirectory;
 use crate::passwords::arguments::{self, is_password_directive};
 use crate::passwords::steps::StepScanner;
@@ -56,11 +57,17 @@ impl TreeSearch<'_> {
             }
             (DeValue::String(text), "redis-conf") => self.add_string(value, in_redis_conf(text)),
             (DeValue::String(text), "recording") => self.add_string(value, in_recording(text)),
-            // A listing can include the commands that have printed it.
+            // A listing can include the commands that have printed it, and the settings.
             (DeValue::String(text), "nodes") => {
                 let mut scanner = StepScanner::new(self.directory);
                 let commands = text.lines().filter(|line| line.contains("-cli"));
                 self.add_string(value, in_lines(text, commands, |line| scanner.scan(line)));
+                self.add_string(value, in_redis_conf(text));
+                for (password, range) in capture::passwords(text, is_password_directive) {
+                    let form = CredentialForm::Password;
+                    let credential = Credential { value: password, form, ranges: vec![range] };
+                    self.add_string(value, vec![credential]);
+                }
             }
             _ => {}
         }

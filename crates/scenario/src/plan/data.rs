@@ -1,7 +1,7 @@
 //! Validates `[data]` and the `data` of `[[node]]`, which give each shard a size and a write rate.
 
 use crate::diagnostic::Diagnostic;
-use crate::file::{ByteAmount, DataTable, SPEED_MAX, SPEED_MIN, ScenarioFile};
+use crate::file::{ByteAmount, DataTable, SPEED_MAX, SPEED_MIN, ScenarioFile, WRITE_COMMANDS_MAX};
 use crate::hash_tag::hash_tag;
 use crate::located::Located;
 use crate::plan::{NodePlan, Plan, ValueReader, header};
@@ -25,6 +25,8 @@ pub struct ShardData {
     pub ballast: Ballast,
     /// The bytes that the master replicates per second, if the scenario states them.
     pub writes: Option<u64>,
+    /// The writes that the master acknowledges per second, if the scenario states them.
+    pub write_commands: Option<u64>,
 }
 
 impl ShardData {
@@ -57,14 +59,6 @@ impl ShardData {
         let mut names = Vec::from_iter(chosen.map(|slot| format!("data:{{{}}}", hash_tag(slot))));
         names.dedup();
         names
-    }
-
-    /// Returns data that loads for long enough to complete a failover. It stands in for an unknown
-    /// size.
-    #[must_use]
-    pub fn with_slow_load(self, node_timeout: Span) -> ShardData {
-        const SLOW_LOAD_TIMEOUTS: u64 = 4;
-        self.loading_for(node_timeout.times(SLOW_LOAD_TIMEOUTS))
     }
 
     /// Returns the dataset of a shard with these slots, unless it is empty.
@@ -133,7 +127,17 @@ fn read(table: &DataTable, base: ShardData, reader: &mut ValueReader<'_>) -> Sha
         load_speed: reader.parse_or("a speed", text(&table.load_speed).as_ref(), load_speed, speed),
     };
     let writes = reader.parse_or("a rate", text(&table.writes).as_ref(), base.writes, rate);
-    ShardData { ballast, writes }
+
+    let mut write_commands = base.write_commands;
+    if let Some(Located { value, span }) = &table.write_commands {
+        if (1..=WRITE_COMMANDS_MAX).contains(value) {
+            write_commands = Some(*value);
+        } else {
+            let label = format!("must be between 1 and {WRITE_COMMANDS_MAX}");
+            reader.report(Diagnostic::new("`write-commands` is out of range", span.clone(), label));
+        }
+    }
+    ShardData { ballast, writes, write_commands }
 }
 
 fn size(text: &str) -> Result<u64, InvalidValue> {

@@ -30,6 +30,7 @@ pub mod versions;
 mod warnings;
 mod workloads;
 
+pub use crate::node_directory::is_group_name;
 pub use crate::plan::builder::{ExtraStep, ScriptBuilder};
 pub use crate::plan::data::ShardData;
 pub use crate::plan::directive::bad_directive;
@@ -37,11 +38,9 @@ pub use crate::plan::header::{LIMIT, LIMIT_MAX};
 pub use crate::plan::lesson::{
     Check, Goal, GoalHistory, GoalIncident, Lesson, LessonStatistic, QuizQuestion,
 };
-pub use crate::plan::nodes::is_group_name;
 pub use crate::plan::script::defined_name;
 pub use crate::plan::snapshot_test::TestSettings;
 pub use crate::plan::warnings::checks_output;
-pub(crate) use nodes::listing_diagnostics;
 pub(crate) use nodes::roster;
 pub(crate) use script::split_sequences;
 pub(crate) use shared_steps::build_after;
@@ -51,12 +50,13 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use crate::condition::Condition;
 use crate::diagnostic::{Diagnostic, Topic};
+use crate::facts::Facts;
 use crate::file::{Directive, NodesConfValue, ScenarioFile};
 use crate::located::Located;
 use crate::node_directory::NodeDirectory;
 use crate::passwords::StandIns;
 use crate::source::{ByteSpan, Source};
-use crate::step::{self, Command, ContainerRules, Step, Supervisor};
+use crate::step::{self, Command, ContainerRules, PodAction, Step, Supervisor};
 use crate::units::InvalidValue;
 use crate::warning::{Warning, WarningKind};
 use crate::words::bad_value;
@@ -138,6 +138,9 @@ pub struct Plan {
     /// The warnings from parsing, which cannot be derived from the steps.
     #[doc(hidden)]
     pub parse_warnings: Vec<Warning>,
+    /// The origin of the facts that can change a verdict.
+    #[doc(hidden)]
+    pub facts: Facts,
     /// The stand-ins that the loader has given to passwords.
     #[doc(hidden)]
     pub stand_ins: StandIns,
@@ -340,6 +343,15 @@ impl PlannedStep {
         self.failure_domains.iter().any(|domain| domain.contains(&node))
     }
 
+    /// Returns true for a drain under a disruption budget. kubectl requests the evictions of a worker
+    /// concurrently, so chance decides which of them the budget admits first.
+    #[must_use]
+    pub fn has_random_evictions(&self) -> bool {
+        let Step::Pods(pods) = &self.step else { return false };
+        let has_budget = pods.options.is_sequential || pods.options.budget.is_some();
+        pods.action == PodAction::Drain && has_budget
+    }
+
     /// Returns the supervisor that reacts to the exit of `node`. A host takes its kubelet with it.
     #[must_use]
     pub fn supervisor_of(&self, node: NodeNo) -> Option<Supervisor> {
@@ -453,6 +465,7 @@ fn assemble(
     let lesson = lesson::read(file, &script.steps, &directory, &mut reader);
     let test = snapshot_test::read(file.test.as_ref(), &mut reader);
 
+    let model_keys = model_keys(file, &nodes);
     let ValueReader { mut errors, notes, warnings, .. } = reader;
     let mut plan = Plan {
         source,
@@ -471,12 +484,13 @@ fn assemble(
         directives: all_directives(file),
         unknown_directives: Vec::new(),
         nodes_confs: nodes_confs(file),
-        model_keys: model_keys(file),
+        model_keys,
         inserted_steps: 0,
         auto_wait: false,
         ignores_non_members: false,
         approximations: Vec::new(),
         parse_warnings: Vec::new(),
+        facts: Facts::of_scenario(file),
         stand_ins: StandIns::default(),
     };
 
@@ -528,12 +542,18 @@ fn nodes_confs(file: &ScenarioFile) -> Vec<Located<String>> {
 }
 
 /// Returns the keys in `file` that only apply to simulated nodes.
-fn model_keys(file: &ScenarioFile) -> Vec<Located<&'static str>> {
+fn model_keys(file: &ScenarioFile, nodes: &[NodePlan]) -> Vec<Located<&'static str>> {
     let mut keys = Vec::new();
     if let Some(recording) = &file.recording {
         keys.push(Located { value: "recording", span: recording.span.clone() });
     }
-    for data in file.node.iter().map(|node| &node.value.data).chain([&file.data]).flatten() {
+
+    // Real servers can do without the data of a capture, which has no span, and without a size of 0.
+    let has_data = nodes
+        .iter()
+        .any(|node| node.data.write_rate().bytes_per_second > 0 || !node.data.ballast.is_empty());
+    let tables = file.node.iter().map(|node| &node.value.data).chain([&file.data]).flatten();
+    for data in tables.filter(|data| has_data && !data.span.is_empty()) {
         keys.push(Located { value: "data", span: data.span.clone() });
     }
     for node in &file.node {

@@ -6,6 +6,7 @@ use crate::plan::{Plan, span_of};
 use crate::source::ByteSpan;
 use crate::warning::WarningKind;
 use sim_engine::{NodeNo, StartState};
+use sim_node::SyncFailure;
 
 const COLD_START_HINT: &str = "set `start = \"cold\"` in `[cluster]` if this is intended";
 
@@ -79,6 +80,9 @@ fn auth_failure(plan: &Plan, replica: NodeNo, master: NodeNo) -> Option<Diagnost
     }
 
     let password = replica_config.get("masterauth").unwrap_or_default();
+    if password == SyncFailure::HELD_DOWN_PASSWORD {
+        return None;
+    }
     let user = replica_config.get("masteruser").unwrap_or_default();
     let mut fix = "give `masterauth` and `requirepass` the same value";
     let (span, label) = if password.is_empty() {

@@ -69,6 +69,7 @@ pub use crate::step::hosts::NamedHosts;
 pub use crate::step::kind::{Operation, StepKind};
 pub use crate::step::name::{LetValue, Selector, ShardRole, slot_or_key};
 pub use crate::step::pattern::Pattern;
+pub(crate) use crate::step::pods::parse_default_options;
 pub use crate::step::pods::{
     BackOff, Budget, PodAction, PodCount, PodOptions, PodStep, Readiness, is_kubectl_flag,
     split_pod_name,

@@ -4,6 +4,7 @@ use serde_json::Value;
 use sim_advice::diagnosis::{Diagnosis, Problem};
 use sim_advice::report::diagnosis::DiagnosisReport;
 
+use crate::support::capture::capture;
 use crate::support::project::Project;
 use crate::support::size::sample;
 
@@ -18,9 +19,8 @@ cccccccccccccccccccccccccccccccccccccccc 10.0.0.6:6379@16379 slave 3333333333333
 
 /// Returns the text and the JSON for a cluster whose listings show no problem.
 fn report(texts: &[&str]) -> (String, Value) {
-    let texts = Vec::from_iter(texts.iter().map(|&text| (0, text)));
     let diagnosis =
-        Diagnosis::read(&texts).unwrap_or_else(|errors| panic!("{texts:?}: {errors:?}"));
+        Diagnosis::read(&capture(texts)).unwrap_or_else(|errors| panic!("{texts:?}: {errors:?}"));
     assert_eq!(diagnosis.problems(), [], "{texts:?}");
 
     let report = DiagnosisReport { diagnosis: &diagnosis, findings: &[] };
@@ -250,7 +250,7 @@ fn a_problem_accounts_for_its_symptoms() {
         "{listing}cluster_state:fail\ncluster_slots_fail:5462\n\
          Could not connect to Redis at 10.0.0.2:6379: Connection refused\n"
     );
-    let diagnosis = Diagnosis::read(&[(0, &text)]).unwrap();
+    let diagnosis = Diagnosis::read(&capture(&[&text])).unwrap();
     assert_eq!(diagnosis.concerns(&diagnosis.problems()), []);
 }
 
@@ -301,7 +301,7 @@ fn nodes_that_a_filter_may_have_dropped_are_not_reported_as_missing() {
 #[test]
 fn open_slots_are_read_from_the_warnings_of_redis_trib() {
     let text = format!("{HEALTHY}[WARNING] Node 10.0.0.1:6379 has slots in migrating state (7,8).");
-    let diagnosis = Diagnosis::read(&[(0, &text)]).unwrap();
+    let diagnosis = Diagnosis::read(&capture(&[&text])).unwrap();
     let problems = diagnosis.problems();
     assert!(
         matches!(&problems[..], [Problem::OpenSlots(slots)] if slots.len() == 2),
@@ -331,7 +331,7 @@ fn a_listing_is_read_amid_markdown_and_the_log_of_a_client() {
 
 #[test]
 fn one_entry_of_a_peer_is_not_taken_for_a_lone_node() {
-    assert!(Diagnosis::read(&[(0, HEALTHY.lines().nth(1).unwrap())]).is_err());
+    assert!(Diagnosis::read(&capture(&[HEALTHY.lines().nth(1).unwrap()])).is_err());
 }
 
 #[test]

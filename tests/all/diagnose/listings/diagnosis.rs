@@ -1,5 +1,6 @@
 //! Tests that `sim diagnose` finds the problems of a cluster and suggests remedies that work.
 
+use crate::support::capture::{capture, read_for_analysis};
 use sim_advice::diagnosis::{Diagnosis, DiagnosisFinding, Problem, RemedyKind};
 use sim_advice::report::diagnosis::DiagnosisReport;
 
@@ -14,8 +15,7 @@ cccccccccccccccccccccccccccccccccccccccc 10.0.0.1:6380@16380 slave 3333333333333
 ";
 
 fn diagnosis(texts: &[&str]) -> Diagnosis {
-    let texts: Vec<(usize, &str)> = texts.iter().map(|text| (0, *text)).collect();
-    Diagnosis::read(&texts).unwrap_or_else(|mistakes| panic!("{mistakes:?}"))
+    Diagnosis::read(&capture(texts)).unwrap_or_else(|mistakes| panic!("{mistakes:?}"))
 }
 
 /// Applies replacements to `HEALTHY`. Panics if a pattern does not occur.
@@ -366,7 +366,7 @@ fn node_flagged_pfail_by_one_peer_is_not_assumed_dead() {
     let other = as_listed_by(HEALTHY, "10.0.0.3:6379@16379");
     let problems = diagnosis(&[&text, &other]).problems();
     std::assert_matches!(&problems[..], [Problem::BrokenBusLink { .. }]);
-    let now = sim_scenario::listing::read_for_analysis(&text).unwrap();
+    let now = read_for_analysis(&text).unwrap();
     assert!(now.nodes.iter().all(|node| node.is_up));
     assert!(now.notes.iter().any(|note| note.contains("10.0.0.2:6379")), "{:?}", now.notes);
 }

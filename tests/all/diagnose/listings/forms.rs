@@ -11,6 +11,7 @@ use sim_core::NodeId;
 use sim_scenario::listing::{ListedNode, ListedRole, ListingErrorKind, read};
 
 use super::{cluster, first_error};
+use crate::support::capture::draft_of;
 use crate::support::size::sample;
 
 fn files(folder: &str) -> Vec<(PathBuf, String)> {
@@ -135,7 +136,7 @@ fn hosts_can_be_names() {
     let local =
         NAMED.replace("db-1:6379@16379", "localhost:7000@17000").replace("db-2", "localhost");
     assert_eq!(self::cluster(&local).nodes[0].display_name(), "127.0.0.1:7000");
-    let text = sim_scenario::draft::from_listing("nodes.txt", NAMED.as_bytes()).unwrap();
+    let text = draft_of(NAMED);
     let text = text
         .replace("\"wait 5s\"", "\"wait 5s\", \"kill db-2:6379\", \"expect db-2:6379 stopped\"");
     let plan = sim_scenario::load("draft.toml", text.as_bytes(), &[]);

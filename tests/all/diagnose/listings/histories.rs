@@ -1,5 +1,6 @@
 //! Tests the advice for listings that fit several histories, and the use of their details.
 
+use crate::support::capture::capture;
 use sim_advice::diagnosis::{
     BranchCase, Deferral, Diagnosis, DiagnosisFinding, KeyLoss, Precondition, Problem, RemedyKind,
 };
@@ -12,7 +13,7 @@ const OPEN: &str = include_str!("../../../data/diagnose/open-slot-on-a-replica.t
 const EMPTY_MASTERS: &str = include_str!("../../../data/diagnose/advice-undoes-advice.txt");
 
 fn diagnosis(text: &str) -> Diagnosis {
-    Diagnosis::read(&[(0, text)]).unwrap_or_else(|errors| panic!("{errors:?}"))
+    Diagnosis::read(&capture(&[text])).unwrap_or_else(|errors| panic!("{errors:?}"))
 }
 
 fn commands(finding: &DiagnosisFinding) -> &[String] {

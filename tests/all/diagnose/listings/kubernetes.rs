@@ -2,7 +2,7 @@
 
 use crate::support::project::Project;
 use sim_scenario::listing::{
-    ListedCluster, ListingErrorKind, ManagedService, read, read_files, read_merged,
+    ListedCluster, ListingErrorKind, ListingUse, Listings, ManagedService, read,
 };
 
 const EXAMPLE: &str = include_str!("../../../../examples/kubernetes/cluster.txt");
@@ -21,7 +21,9 @@ fn parts() -> (&'static str, &'static str) {
 
 fn cluster(texts: &[&str]) -> ListedCluster {
     let texts: Vec<(usize, &str)> = texts.iter().map(|text| (0, *text)).collect();
-    read_files(&texts).unwrap_or_else(|errors| panic!("{errors:?}"))
+    Listings::read(&texts)
+        .cluster(ListingUse::Scenario)
+        .unwrap_or_else(|errors| panic!("{errors:?}"))
 }
 
 /// Returns the pod, worker and zone of a node.
@@ -113,7 +115,7 @@ fn a_pod_with_a_new_address_is_matched_by_name() {
 #[test]
 fn a_node_without_an_address_is_accepted_beside_its_peers() {
     let lone = format!("{} :6379@16379 myself,master - 0 0 0 connected\n", "7".repeat(40));
-    let (merged, _) = read_merged(&[(0, parts().1), (0, &lone)]).unwrap();
+    let (merged, ..) = Listings::read(&[(0, parts().1), (0, &lone)]).merged().unwrap();
     assert_eq!(
         merged.cluster.nodes.iter().filter(|node| node.is_up).count(),
         merged.cluster.nodes.len()

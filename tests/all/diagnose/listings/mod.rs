@@ -20,9 +20,9 @@ use std::net::SocketAddr;
 use proptest::prelude::*;
 use sim_core::NodeId;
 use sim_runner::{Ending, Options, Silence};
-use sim_scenario::draft;
 use sim_scenario::listing::{ListedCluster, ListedRole, ListingErrorKind, read};
 
+use crate::support::capture::draft_of;
 use crate::support::size::sample;
 
 /// A listing of six masters with one replica each, on six hosts.
@@ -318,7 +318,7 @@ fn node_listed_as_failed_starts_stopped() {
 
 #[test]
 fn the_scenario_of_a_listing_works() {
-    let text = draft::from_listing("nodes.txt", NODES.as_bytes()).unwrap();
+    let text = draft_of(NODES);
     assert!(text.contains("kill 10.0.0.1:6379"), "{text}");
     let plan = sim_scenario::load("draft.toml", text.as_bytes(), &[]);
     let plan = plan.unwrap_or_else(|rejected| panic!("{}\n{text}", rejected.render()));

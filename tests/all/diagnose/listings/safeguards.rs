@@ -4,6 +4,7 @@ use sim_advice::diagnosis::{Diagnosis, Staleness};
 use sim_advice::report::diagnosis::DiagnosisReport;
 use sim_scenario::{Directive, Directives};
 
+use crate::support::capture::capture;
 use crate::support::opening;
 use crate::support::project::Project;
 
@@ -14,7 +15,7 @@ const BUS_PORT: &str = include_str!("../../../data/diagnose/bus-port.txt");
 const SECOND_MASTER: &str = "f7efe0b21244a0c92f644b52d3f3fca69caa2c58";
 
 pub(super) fn diagnosis(text: &str) -> Diagnosis {
-    let mut diagnosis = Diagnosis::read(&[(0, text)]).unwrap();
+    let mut diagnosis = Diagnosis::read(&capture(&[text])).unwrap();
     // A short timeout makes the trials cheaper.
     diagnosis.set_directives(Directives(vec![Directive::new("cluster-node-timeout", "2000")]));
     diagnosis

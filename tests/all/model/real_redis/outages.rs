@@ -77,12 +77,11 @@ fn outage_after_a_kill_matches_the_prediction() {
     let question = WhatifQuestion {
         faults: vec![format!("kill {}", owner.address)],
         cluster,
-        redis_conf: None,
-        zones: Vec::new(),
+        settings: sim_scenario::capture::CapturedSettings::default(),
         overrides: vec!["config.cluster-node-timeout=1000".to_owned()],
-        rate: 200,
+        rate: Some(200),
         runs: 100,
-        files: &|_| Err("there are none".to_owned()),
+        files: &sim_scenario::NO_FILES,
     };
     let pool = rayon::ThreadPoolBuilder::new().build().unwrap();
     let answer =

@@ -90,12 +90,11 @@ fn predict(servers: &Servers, fault: &str) -> Prediction {
     let question = WhatifQuestion {
         faults: vec![fault.replace("MASTER", &servers.address(0))],
         cluster: draft::cluster("nodes.txt", listing.as_bytes()).unwrap(),
-        redis_conf: None,
-        zones: Vec::new(),
+        settings: sim_scenario::capture::CapturedSettings::default(),
         overrides: vec![format!("config.cluster-node-timeout={NODE_TIMEOUT}")],
-        rate: 200,
+        rate: Some(200),
         runs: 3,
-        files: &|_| Err("there are none".to_owned()),
+        files: &sim_scenario::NO_FILES,
     };
     let pool = rayon::ThreadPoolBuilder::new().build().unwrap();
     question.predict(&TrialRunner { pool: &pool, on_run_done: &|| () }).unwrap()

@@ -82,6 +82,7 @@ const MENTIONED_TOPICS: &[(&str, &str)] = &[
     ("invariants", "one-vote-per-epoch"),
     ("lessons", "[lesson]"),
     ("limits", "What is not modelled"),
+    ("listings", "--cluster call"),
     ("logs", "Ambiguous causes"),
     ("measures", "stranded-keys"),
     ("packet", "drop 10%"),

@@ -3,6 +3,7 @@
 //!
 //! The value of a key is the number of the generation that wrote it, and 0 stands for a missing key.
 
+use crate::support::capture::capture;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::ControlFlow;
@@ -274,7 +275,7 @@ impl<'b> TestCluster<'b> {
     }
 
     pub fn diagnose(&mut self, input: &str) -> Option<Diagnosis> {
-        let result = Diagnosis::read(&[(0, input)]);
+        let result = Diagnosis::read(&capture(&[input]));
         let mut diagnosis =
             result.inspect_err(|it| self.log += &format!("refused: {it:?}\n")).ok()?;
         diagnosis.set_version(self.version);

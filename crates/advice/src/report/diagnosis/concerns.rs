@@ -73,7 +73,7 @@ impl ConcernRecord {
             Concern::Credentials(error, ids) => {
                 let nodes = node_names(diagnosis, ids);
                 let text = format!(
-                    "In --config, {error}. Set `masterauth` on every node. If it is set elsewhere, \
+                    "In the settings, {error}. Set `masterauth` on every node. If it is set elsewhere, \
                      pass INFO that shows master_link_status:up for {}.",
                     join_names(&nodes)
                 );
@@ -130,7 +130,7 @@ fn explain_gap(evidence: MissingEvidence) -> (&'static str, &'static str) {
              them or start them with `#`.",
         ),
         MissingEvidence::UnknownSettings => {
-            ("not-understood", "Some settings in --config were not understood.")
+            ("not-understood", "Some settings were not understood.")
         }
     }
 }

@@ -15,8 +15,9 @@ pub fn caveats(cluster: &ListedCluster) -> Vec<String> {
 
 pub(super) fn settings_caveat(cluster: &ListedCluster) -> Option<String> {
     let names = cluster.deployment.unknown_settings.join(", ");
-    (!names.is_empty())
-        .then(|| format!("Not understood in --config, so neither checked nor simulated: {names}."))
+    (!names.is_empty()).then(|| {
+        format!("Settings that were not understood, so neither checked nor simulated: {names}.")
+    })
 }
 
 /// Returns warnings about the hosts and zones that the input does not show reliably.

@@ -43,7 +43,7 @@ impl WhatifReport<'_> {
         }
 
         let is_tls = self.question.cluster.deployment.is_tls;
-        if let Some(reminder) = access_reminder(self.question.needs_password(), is_tls)
+        if let Some(reminder) = access_reminder(self.prediction.needs_password(), is_tls)
             && all_advice.iter().any(|advice| !self.prediction.commands(advice).is_empty())
         {
             write_labelled(out, "Note", &reminder)?;

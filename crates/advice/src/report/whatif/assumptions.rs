@@ -11,6 +11,7 @@ use crate::settings;
 use crate::whatif::{self, Prediction};
 use sim_node::KnownDifference;
 use sim_runner::differences;
+use sim_scenario::{Provenance, non_default_directives};
 
 /// The maximum number of settings to name in a text report.
 const NAMES_MAX: usize = 20;
@@ -37,7 +38,7 @@ pub(super) fn for_case(prediction: &Prediction) -> Vec<String> {
 /// Returns the defaults that matter most, and all settings that differ from the defaults.
 fn server_assumptions(prediction: &Prediction, has_restarts: bool) -> Vec<String> {
     let Some(node) = prediction.plan.nodes.first() else { return Vec::new() };
-    let changed = settings::non_default(&node.config).0;
+    let changed = non_default_directives(&node.config).0;
     let is_default = |name: &str| !changed.iter().any(|directive| directive.is(name));
 
     let mut assumed = Vec::new();
@@ -56,6 +57,9 @@ fn server_assumptions(prediction: &Prediction, has_restarts: bool) -> Vec<String
         assumed.extend(per_node);
     } else if has_restarts && is_default("appendonly") {
         assumed.push("no AOF".to_owned());
+    }
+    if prediction.plan.facts.save_points == Provenance::Observed {
+        directives.retain(|line| !line.starts_with("save "));
     }
     assumed.extend(directives);
     assumed

@@ -1,6 +1,5 @@
 //! The parts of a what-if report that concern the size of the data and the write rate.
 
-use std::collections::BTreeMap;
 use std::io;
 
 use crate::report::whatif::words::{
@@ -8,19 +7,14 @@ use crate::report::whatif::words::{
 };
 use crate::report::whatif::{WhatifCaseResult, WhatifReport};
 use crate::report::words::join_names;
-use crate::whatif::data::{self, FigureSource};
-use crate::whatif::{self, Prediction};
+use crate::whatif::{self, Prediction, data};
 use sim_analysis::trace::format::approx_bytes;
-use sim_core::Span;
+use sim_analysis::unknowns::{FASTEST_SPEED, SLOWEST_SPEED};
 use sim_engine::NodeNo;
 use sim_node::ExceededLimit;
+use sim_scenario::Provenance;
 use sim_scenario::step::Readiness;
 use sim_store::keys::Ballast;
-
-/// The range of speeds at which real servers save and load, in bytes per second.
-const SLOWEST_SPEED: u64 = 50 << 20;
-const FASTEST_SPEED: u64 = 400 << 20;
-const SIZE_HINT: &str = "Add INFO to the listing, or use --set data.size=20gb.";
 
 /// Returns a phrase such as `20 GB per shard`.
 fn size_per_shard(prediction: &Prediction) -> String {
@@ -38,19 +32,19 @@ fn per_shard(prediction: &Prediction, figure: impl Fn(NodeNo) -> u64, suffix: &s
 
 /// Returns a clause for each figure that was taken from INFO, or for each of the others.
 pub(super) fn figures(prediction: &Prediction, are_observed: bool) -> Vec<String> {
-    let Prediction { plan, data_sources: sources, .. } = prediction;
-    let is_wanted = |source: FigureSource| (source == FigureSource::Info) == are_observed;
+    let plan = &prediction.plan;
+    let is_wanted = |fact: Provenance| (fact == Provenance::Observed) == are_observed;
     let rate = |node: NodeNo| data::of_node(plan, node).write_rate().bytes_per_second;
 
     let mut clauses = Vec::new();
-    if !data::largest(plan).ballast.is_empty() && is_wanted(sources.size) {
+    if !data::largest(plan).ballast.is_empty() && is_wanted(plan.facts.size) {
         clauses.push(size_per_shard(prediction));
     }
-    let has_rate = sources.writes != FigureSource::Assumed
-        || plan.masters.iter().any(|master| rate(master.node) > 0);
-    if has_rate && is_wanted(sources.writes) {
+    let shards = || plan.masters.iter().map(|master| data::of_node(plan, master.node));
+    let has_rate = shards().any(|data| data.writes.is_some() || data.write_rate().is_assumed);
+    if has_rate && is_wanted(plan.facts.writes) {
         let mut clause = per_shard(prediction, rate, "/s of writes");
-        if sources.writes == FigureSource::Assumed {
+        if shards().any(|data| data.write_rate().is_assumed) {
             clause += " without overflowing an output buffer";
         }
         clauses.push(clause);
@@ -66,11 +60,8 @@ fn has_key_delays(prediction: &Prediction) -> bool {
 /// Returns the assumption that the data takes no time, as far as it holds and matters.
 pub(super) fn instant_data_assumption(prediction: &Prediction) -> Option<String> {
     let plan = &prediction.plan;
-    if let Some(slow) = &prediction.slow_load {
-        return Some(match prediction.differing_slow_load() {
-            Some(_) => "little data unless stated".to_owned(),
-            None => format!("little data (much the same with {})", size_per_shard(slow)),
-        });
+    if prediction.with_much_data().is_some() {
+        return Some("little data".to_owned());
     }
     if !data::largest(plan).ballast.is_empty() {
         return None;
@@ -89,86 +80,17 @@ pub(super) fn instant_data_assumption(prediction: &Prediction) -> Option<String>
     Some(format!("data {verbs} instantly"))
 }
 
-/// Returns sentences, each after a space, about the cases in which the size of the data matters.
-pub(super) fn case_sentences(tried: &[WhatifCaseResult]) -> String {
-    let names_where = |is_wanted: fn(&Prediction) -> bool| {
-        let cases = tried.iter().filter(|case| is_wanted(&case.prediction));
-        join_names(&Vec::from_iter(cases.map(|case| case.name.clone())))
-    };
-
-    let mut text = String::new();
-    if tried.iter().any(|case| case.prediction.runs_with_resync_loop() > 0) {
-        let cases = names_where(|prediction| prediction.runs_with_resync_loop() > 0);
-        text += &format!(" A replica never syncs again for {cases}.");
+/// Returns a sentence, after a space, about the cases in which a resync loops.
+pub(super) fn looping_cases(tried: &[WhatifCaseResult]) -> String {
+    let looping = tried.iter().filter(|case| case.prediction.runs_with_resync_loop() > 0);
+    let names = Vec::from_iter(looping.map(|case| case.name.clone()));
+    if names.is_empty() {
+        return String::new();
     }
-
-    // The cases are grouped by size and outcome. The size follows the node timeout, which may vary.
-    let mut by_size: BTreeMap<String, BTreeMap<String, Vec<String>>> = BTreeMap::new();
-    for case in tried {
-        let Some(slow) = case.prediction.differing_slow_load() else { continue };
-        let outcomes = by_size.entry(size_per_shard(slow)).or_default();
-        outcomes.entry(short_outcome(slow)).or_default().push(case.name.clone());
-    }
-    if by_size.is_empty() {
-        return text;
-    }
-
-    text += " The table is for little data.";
-    for (size, outcomes) in by_size {
-        let clauses =
-            outcomes.iter().map(|(outcome, cases)| format!("{outcome} for {}", join_names(cases)));
-        text += &format!(" With {size}, {}.", Vec::from_iter(clauses).join("; "));
-    }
-    format!("{text} {SIZE_HINT}")
-}
-
-fn short_outcome(prediction: &Prediction) -> String {
-    let mut clauses = Vec::new();
-    let outage = prediction.trial.outage(&prediction.most_affected()).worst();
-    if !prediction.is_survived() {
-        clauses.push("slots can stay unavailable".to_owned());
-    } else if outage == Span::ZERO {
-        clauses.push("there is no outage".to_owned());
-    } else {
-        clauses.push(format!("the outage lasts up to {}", approx_duration(outage)));
-    }
-    if prediction.stalls() {
-        clauses.push("the replacement of the pods STALLS".to_owned());
-    }
-    if prediction.loses_keys() {
-        clauses.push("keys are LOST".to_owned());
-    } else if prediction.rollbacks() > 0 {
-        clauses.push("the writes since the last snapshot are LOST".to_owned());
-    }
-    join_names(&clauses)
-}
-
-/// Continues a sentence with `text`, whose first word may be the name of the server.
-fn continued(opening: &str, text: &str, product: &str) -> String {
-    let mut letters = text.chars();
-    match letters.next() {
-        Some(first) if !text.starts_with(product) => {
-            format!("{opening}{}{}", first.to_ascii_lowercase(), letters.as_str())
-        }
-        _ => format!("{opening}{text}"),
-    }
+    format!(" A replica never syncs again for {}.", join_names(&names))
 }
 
 impl WhatifReport<'_> {
-    /// Returns the headline. If the size of the data is unknown and matters, it covers both outcomes.
-    pub(super) fn headline(&self) -> String {
-        let own = self.outcome();
-        let Some(slow) = self.prediction.differing_slow_load() else { return own };
-
-        let product = self.prediction.plan.version().product();
-        let other = WhatifReport { prediction: slow, ..*self }.outcome();
-        format!(
-            "{} {} {SIZE_HINT}",
-            continued("With little data, ", &own, product),
-            continued(&format!("With {}, ", size_per_shard(slow)), &other, product)
-        )
-    }
-
     /// Returns the sentence that follows the verdict if a resync loops, or an empty string.
     pub(super) fn resync_loop_sentence(&self) -> String {
         let runs = self.prediction.trial.runs();
@@ -273,10 +195,10 @@ impl WhatifReport<'_> {
 
     /// States the speeds, if any node has saved, loaded or synced its data.
     fn explain_speeds(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let Prediction { plan, trial, data_sources: sources, .. } = self.prediction;
+        let Prediction { plan, trial, .. } = self.prediction;
+        let sources = plan.facts;
         let is_involved = |node: &NodeNo| {
-            let mut runs = trial.results().iter().map(|run| run.nodes[node.index()].phases);
-            runs.any(|it| it.has_saved || it.has_loaded || it.has_synced || it.loop_limit.is_some())
+            trial.results().iter().any(|run| run.nodes[node.index()].phases.has_moved_data())
         };
         let involved = plan.roster.all().filter(is_involved);
         let ballasts = involved.map(|node| data::of_node(plan, node).ballast);
@@ -284,21 +206,21 @@ impl WhatifReport<'_> {
             return Ok(());
         };
 
-        let speed = |bytes_per_second: u64, source: FigureSource| {
+        let speed = |bytes_per_second: u64, fact: Provenance, source: &str| {
             let speed = approx_bytes(bytes_per_second);
-            match source {
-                FigureSource::Assumed => format!("an assumed {speed}/s"),
-                FigureSource::Info => format!("{speed}/s (INFO)"),
-                FigureSource::Stated => format!("{speed}/s"),
+            match fact {
+                Provenance::Unknown => format!("an assumed {speed}/s"),
+                Provenance::Observed => format!("{speed}/s ({source})"),
+                Provenance::Stated => format!("{speed}/s"),
             }
         };
         let mut text = format!(
             "Saving {} takes {} at {}, and loading it {} at {}. A full resync does both.",
             approx_bytes(ballast.bytes),
             approx_duration(ballast.save_time()),
-            speed(ballast.save_speed, sources.save_speed),
+            speed(ballast.save_speed, sources.save_speed, "INFO"),
             approx_duration(ballast.load_time()),
-            speed(ballast.load_speed, sources.load_speed),
+            speed(ballast.load_speed, sources.load_speed, "log"),
         );
 
         if has_key_delays(self.prediction) {
@@ -306,7 +228,7 @@ impl WhatifReport<'_> {
         }
 
         // With `loading`, the time is given and the size is derived from it.
-        let is_assumed = [sources.save_speed, sources.load_speed].contains(&FigureSource::Assumed);
+        let is_assumed = sources.load_speed == Provenance::Unknown;
         if is_assumed && data::loading_option(plan).is_none() {
             let time_at =
                 |load_speed| approx_duration(Ballast { load_speed, ..ballast }.load_time());

@@ -260,18 +260,14 @@ impl WhatifReport<'_> {
     }
 
     /// Points out that `restart host` only restarts the processes, and suggests `reboot` instead.
-    pub(super) fn reboot_note(
-        &self,
-        listing: &str,
-        out: &mut WrappingWriter<'_>,
-    ) -> io::Result<()> {
+    pub(super) fn reboot_note(&self, inputs: &str, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let mut steps = faults::steps(&self.prediction.plan);
         let Some(restart) = steps.find(|planned| restarts_hosts(planned)) else { return Ok(()) };
 
         let text = "This only restarts the server processes. To simulate a reboot, run:";
         write_labelled(out, "Note", text)?;
         let reboot = restart.text.replacen("restart", "reboot", 1);
-        write_command(out, &shell::join(["sim", "whatif", listing, &reboot]))
+        write_command(out, &format!("sim whatif {inputs} {}", shell::quote(&reboot)))
     }
 }
 

@@ -5,32 +5,15 @@ use std::io;
 use crate::report::whatif::words::{WrappingWriter, share, slots_of, with_verb, write_labelled};
 use crate::report::whatif::{WhatifReport, display_names};
 use crate::trial::TrialRun;
+use crate::whatif::Prediction;
+use sim_analysis::trace::format::capitalize;
 use sim_engine::NodeNo;
 
 impl WhatifReport<'_> {
     /// Returns the sentence that follows the verdict if keys are lost, or an empty string.
     pub(super) fn key_loss(&self) -> String {
-        let (plan, trial) = (&self.prediction.plan, &self.prediction.trial);
-        let shards = trial.shards_losing_keys();
-        if shards.is_empty() {
-            return String::new();
-        }
-        let amount = match trial.lost_share(&shards).worst() {
-            100 => "ALL keys".to_owned(),
-            percent => format!("Up to {percent} % of the keys"),
-        };
-        let scope = match share(plan, &shards).as_str() {
-            "100 %" => "the cluster".to_owned(),
-            share => format!("{} ({share} of the slots)", slots_of(plan, &shards)),
-        };
-        let loses_keys = |run: &&TrialRun| run.shards.iter().any(|shard| shard.lost_keys() > 0);
-        let runs_with_loss = trial.results().iter().filter(loses_keys).count();
-        let frequency = if runs_with_loss == trial.runs() {
-            String::new()
-        } else {
-            format!(" in {runs_with_loss} of {} runs", trial.runs())
-        };
-        format!(" {amount} of {scope} are LOST{frequency}.")
+        let clause = key_loss_clause(self.prediction);
+        clause.map_or_else(String::new, |clause| format!(" {}.", capitalize(&clause)))
     }
 
     /// Explains the loss of keys from the state of the affected shards' nodes.
@@ -75,6 +58,30 @@ impl WhatifReport<'_> {
         }
         write_labelled(out, "Loss", &text)
     }
+}
+
+pub(super) fn key_loss_clause(prediction: &Prediction) -> Option<String> {
+    let (plan, trial) = (&prediction.plan, &prediction.trial);
+    let shards = trial.shards_losing_keys();
+    if shards.is_empty() {
+        return None;
+    }
+    let amount = match trial.lost_share(&shards).worst() {
+        100 => "ALL keys".to_owned(),
+        percent => format!("up to {percent} % of the keys"),
+    };
+    let scope = match share(plan, &shards).as_str() {
+        "100 %" => "the cluster".to_owned(),
+        share => format!("{} ({share} of the slots)", slots_of(plan, &shards)),
+    };
+    let loses_keys = |run: &&TrialRun| run.shards.iter().any(|shard| shard.lost_keys() > 0);
+    let runs_with_loss = trial.results().iter().filter(loses_keys).count();
+    let frequency = if runs_with_loss == trial.runs() {
+        String::new()
+    } else {
+        format!(" in {runs_with_loss} of {} runs", trial.runs())
+    };
+    Some(format!("{amount} of {scope} are LOST{frequency}"))
 }
 
 fn has_returned(run: &TrialRun, node: NodeNo) -> bool {

@@ -12,6 +12,7 @@ mod records;
 mod sides;
 mod start;
 mod stuck;
+mod unknowns;
 mod varied;
 mod words;
 
@@ -26,11 +27,13 @@ pub use crate::report::whatif::varied::{NODE_TIMEOUT, RULES, VariedSettingTable}
 use crate::report::whatif::words::{
     WrappingWriter, approx_duration, share_of_slots, slots_of, with_verb, write_paragraph,
 };
+use crate::trial;
 use crate::whatif::{self, FaultOutcome, Prediction, SortedSample, WhatifQuestion};
 use sim_analysis::trace::format::capitalize;
 use sim_core::Span;
 use sim_engine::NodeNo;
 use sim_runner::report::{Column, Width, count, table};
+use sim_scenario::Provenance;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::plural;
 
@@ -52,17 +55,17 @@ impl WhatifReport<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.write_text_for_listing("nodes.txt", Width::default(), out)
+        self.write_text_for_inputs("nodes.txt", Width::default(), out)
     }
 
-    /// Writes the report, wrapped to `width`. Suggested `sim` commands use `listing` as the file
-    /// name.
+    /// Writes the report, wrapped to `width`. Suggested `sim` commands have `inputs`, which is
+    /// quoted for a shell.
     ///
     /// # Errors
     /// Fails if writing to `out` fails.
-    pub fn write_text_for_listing(
+    pub fn write_text_for_inputs(
         &self,
-        listing: &str,
+        inputs: &str,
         width: Width,
         out: &mut dyn Write,
     ) -> io::Result<()> {
@@ -71,7 +74,9 @@ impl WhatifReport<'_> {
         let predictions = [self.prediction];
         let verdict =
             width.wrap_paragraph(&assumptions::with_caveats(self.headline(), &predictions));
-        writeln!(out, "{}", verdict.replacen("does NOT recover", &highlighted, 1))?;
+        write!(out, "{}", verdict.replacen("does NOT recover", &highlighted, 1))?;
+        unknowns::write_request(&predictions, out)?;
+        writeln!(out)?;
         if matches!(
             self.prediction.verdict,
             FaultOutcome::Recovers | FaultOutcome::RecoversInSomeRuns(_)
@@ -87,7 +92,7 @@ impl WhatifReport<'_> {
         self.explain_key_loss(out)?;
         self.explain_data(out)?;
         self.broken_links(out)?;
-        self.reboot_note(listing, out)?;
+        self.reboot_note(inputs, out)?;
         self.advice(out)?;
         self.pod_advice(out)?;
         assumptions::write_gaps(&predictions, out)?;
@@ -239,10 +244,21 @@ impl WhatifReport<'_> {
             return format!(" At least {} acknowledged writes are lost.", count(lost.median()));
         }
         format!(
-            " {} acknowledged writes are lost (worst case {}).",
+            " {} acknowledged writes are lost (worst case {}), or {} of writes to the affected slots.",
             count(lost.median()),
-            count(lost.worst())
+            count(lost.worst()),
+            approx_duration(self.prediction.lost_write_times().median())
         )
+    }
+
+    /// Counts the separate outages of `shards`, as in `2` or `up to 3`, if any run has more than one.
+    fn several_outages(&self, shards: &[usize]) -> Option<String> {
+        let counts = self.prediction.separate_outages(shards);
+        match (counts.percentile(0), counts.worst()) {
+            (_, 0 | 1) => None,
+            (fewest, most) if fewest == most => Some(most.to_string()),
+            (_, most) => Some(format!("up to {most}")),
+        }
     }
 
     /// Describes which slots are unavailable before the cluster recovers, and when.
@@ -253,8 +269,7 @@ impl WhatifReport<'_> {
         let unserved = describe_unavailable(plan, &down_at_once);
         let longest = approx_duration(trial.outage(&affected).worst());
 
-        let periods = self.prediction.separate_outages(&affected);
-        if periods > 1 {
+        if let Some(periods) = self.several_outages(&affected) {
             return format!(
                 "There are {periods} separate outages of up to {longest}. At worst, {unserved} at once"
             );
@@ -344,9 +359,8 @@ impl WhatifReport<'_> {
 
             let label = format!("{} unavailable", slots_of(plan, &shards));
             let mut row = ImpactRow::of_times(&label, &outage);
-            let periods = self.prediction.separate_outages(&shards);
             let start = trial.outage_start(&shards).median();
-            if periods > 1 {
+            if let Some(periods) = self.several_outages(&shards) {
                 row.note = format!("longest of {periods} outages");
             } else if start > Span::secs(1) {
                 row.note = format!("starts after {}", approx_duration(start));
@@ -398,11 +412,20 @@ impl WhatifReport<'_> {
             return rows;
         }
         let bound = if trial.undercounts_lost_writes() { "or more, " } else { "" };
+        let is_observed =
+            trial::real_rate(plan).is_some() && plan.facts.write_commands == Provenance::Observed;
+        let source = if is_observed { " (INFO)" } else { "" };
         rows.push(ImpactRow {
             label: "acknowledged writes lost".to_owned(),
             values: PERCENTILES.map(|rank| count(trial.lost_writes().percentile(rank.into()))),
-            note: format!("{bound}at {} writes/s", count(self.question.rate)),
+            note: format!("{bound}at {} writes/s{source}", count(trial::write_rate(plan))),
         });
+        if trial.lost_writes().worst() > 0 {
+            rows.push(ImpactRow::of_times(
+                "  as time of writing",
+                &self.prediction.lost_write_times(),
+            ));
+        }
         rows
     }
 }

@@ -338,12 +338,7 @@ fn ordering_assumptions(plan: &Plan, step: &PodStep) -> Vec<String> {
         });
     }
 
-    let is_order_unknown = match step.action {
-        PodAction::Delete => false,
-        PodAction::Drain => options.is_sequential || options.budget.is_some(),
-        PodAction::RollingRestart => lacks_pod_names,
-    };
-    if is_order_unknown && step.nodes.len() > 1 {
+    if step.action == PodAction::RollingRestart && lacks_pod_names && step.nodes.len() > 1 {
         assumed.push("the pods go in the same order in every run".to_owned());
     }
     assumed

@@ -6,6 +6,8 @@ use serde_json::{Value, json as object};
 
 use crate::report::whatif::WhatifCaseResult;
 use crate::report::whatif::advice::checks;
+use crate::trial::write_rate;
+use crate::whatif::unknowns::Alternative;
 use crate::whatif::{
     Advice, FaultOutcome, NoRecoveryReason, Prediction, SortedSample, data, names, pods,
 };
@@ -45,10 +47,12 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
             "outage_us": duration_stats_json(&trial.outage(&prediction.affected_masters)),
             "others_outage_us": duration_stats_json(&trial.outage(&prediction.unaffected_masters)),
             "lost_writes": count_stats_json(&trial.lost_writes()),
+            "lost_writes_us": duration_stats_json(&prediction.lost_write_times()),
+            "writes_per_second": write_rate(&prediction.plan),
             "runs_losing_unsaved_writes": prediction.rollbacks(),
             "slots_losing_keys": slots(prediction, &trial.shards_losing_keys()),
             "lost_keys_percent": count_stats_json(&trial.lost_share(&trial.shards_losing_keys())),
-            "separate_outages": prediction.separate_outages(&prediction.most_affected()),
+            "separate_outages": prediction.separate_outages(&prediction.most_affected()).median(),
             "same_as": prediction.equivalent_case,
             "advice": advice,
             "stalled_runs": pods::stalled_runs(trial),
@@ -66,17 +70,10 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
         if let Some(data) = data_json(prediction) {
             record["data"] = data;
         }
-        if let Some(slow) = &prediction.slow_load {
-            record["slow_load"] = object!({
-                "differs": prediction.differing_slow_load().is_some(),
-                "verdict": verdict_id(slow),
-                "runs": slow.trial.runs(),
-                "outage_us": duration_stats_json(&slow.trial.outage(&slow.affected_masters)),
-                "runs_losing_unsaved_writes": slow.rollbacks(),
-                "slots_losing_keys": slots(slow, &slow.trial.shards_losing_keys()),
-                "data": data_json(slow),
-            });
+        if let Some(much) = prediction.with_much_data() {
+            record["slow_load"] = alternative_json(much);
         }
+        record["unknowns"] = prediction.alternatives.iter().map(alternative_json).collect();
         write_json_line(out, &record)?;
     }
     Ok(())
@@ -116,6 +113,21 @@ pub fn csv(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
         write_row(out, labels.into_iter().chain(numbers.iter().map(u64::to_string)))?;
     }
     Ok(())
+}
+
+fn alternative_json(Alternative { variant, prediction, differs }: &Alternative) -> Value {
+    object!({
+        "end": variant.end,
+        "set": variant.overrides,
+        "commands": variant.commands,
+        "differs": differs,
+        "verdict": verdict_id(prediction),
+        "runs": prediction.trial.runs(),
+        "outage_us": duration_stats_json(&prediction.trial.outage(&prediction.affected_masters)),
+        "runs_losing_unsaved_writes": prediction.rollbacks(),
+        "slots_losing_keys": slots(prediction, &prediction.trial.shards_losing_keys()),
+        "data": data_json(prediction),
+    })
 }
 
 /// Returns the figures of the largest shard and their effect on replication, unless it is empty.

@@ -6,9 +6,10 @@ use std::io;
 use crate::report::whatif::WhatifReport;
 use crate::report::whatif::words::{WrappingWriter, approx_duration, slots_of, write_labelled};
 use crate::report::words::join_names;
-use crate::start::{Disconnection, Link, LinkAge};
 use crate::whatif::{Prediction, names};
 use sim_core::Span;
+use sim_scenario::Provenance;
+use sim_scenario::listing::{Disconnection, Link, LinkAge};
 use sim_scenario::units::plural;
 
 /// Returns the facts from the input that the simulation reproduces, one clause each.
@@ -29,12 +30,15 @@ pub(super) fn observations(prediction: &Prediction) -> Vec<String> {
         observed.push(format!("{} {state}", join_names(&replicas)));
     }
 
+    let settings = aof_settings(prediction);
     for has_aof in [true, false] {
-        let count =
-            prediction.start.nodes.iter().filter(|node| node.has_aof == Some(has_aof)).count();
+        let count = settings.iter().filter(|it| it.is_observed && it.has_aof == has_aof).count();
         if count > 0 {
             observed.push(aof_clause(has_aof, count, "node"));
         }
+    }
+    if prediction.plan.facts.save_points == Provenance::Observed {
+        observed.push("no save points, since a snapshot is long overdue".to_owned());
     }
     observed.extend(super::data::figures(prediction, true));
     observed
@@ -78,18 +82,14 @@ pub(super) fn link_assumptions(prediction: &Prediction) -> Vec<String> {
 /// Returns the AOF setting of the nodes for which it was not observed. Returns `None` if one
 /// assumed value applies to all nodes.
 pub(super) fn aof_assumptions(prediction: &Prediction) -> Option<Vec<String>> {
-    let Prediction { plan, start, .. } = prediction;
-    let unobserved = start.nodes.iter().filter(|node| node.has_aof.is_none());
-    let settings: Vec<bool> = unobserved
-        .filter_map(|node| plan.roster.at(node.address))
-        .map(|node| plan.nodes[node.index()].config.appendonly)
-        .collect();
-    let noun = if settings.len() < start.nodes.len() { "other node" } else { "node" };
+    let all = aof_settings(prediction);
+    let settings = Vec::from_iter(all.iter().filter(|it| !it.is_observed).map(|it| it.has_aof));
+    let noun = if settings.len() < all.len() { "other node" } else { "node" };
 
     let mut assumed = Vec::new();
     for has_aof in [true, false] {
         let count = settings.iter().filter(|&&setting| setting == has_aof).count();
-        if count == start.nodes.len() {
+        if count == all.len() {
             return None;
         }
         if count > 0 {
@@ -97,6 +97,25 @@ pub(super) fn aof_assumptions(prediction: &Prediction) -> Option<Vec<String>> {
         }
     }
     Some(assumed)
+}
+
+struct AofSetting {
+    has_aof: bool,
+    /// Whether the node's own INFO shows this setting.
+    is_observed: bool,
+}
+
+/// Returns the setting of each running node.
+fn aof_settings(prediction: &Prediction) -> Vec<AofSetting> {
+    let Prediction { plan, cluster, .. } = prediction;
+    let mut settings = Vec::new();
+    for listed in cluster.nodes.iter().filter(|node| node.is_up) {
+        let Some(node) = plan.roster.at(listed.address) else { continue };
+        let has_aof = plan.nodes[node.index()].config.appendonly;
+        let shown = listed.facts.info.as_ref().and_then(|info| info.is_aof_enabled);
+        settings.push(AofSetting { has_aof, is_observed: shown == Some(has_aof) });
+    }
+    settings
 }
 
 fn aof_clause(has_aof: bool, count: usize, noun: &str) -> String {

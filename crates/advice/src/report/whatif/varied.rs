@@ -48,8 +48,10 @@ impl VariedSettingTable<'_> {
 
         let headline = self.headline()
             + &super::pods::stalled_cases(self.results)
-            + &super::data::case_sentences(self.results);
+            + &super::data::looping_cases(self.results);
+        let headline = super::unknowns::with_other_outcomes(&headline, self.results);
         write_paragraph(out, &assumptions::with_caveats(headline, &predictions))?;
+        super::unknowns::write_request(&predictions, out)?;
 
         let value_width = self.write_header(&affected_heading(first, &predictions), out)?;
         self.write_rows(value_width, out)?;

@@ -8,6 +8,7 @@ use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::{ProcessStatus, World};
 use sim_core::{SlotSet, Span, Time};
+use sim_node::SyncFailure;
 use sim_node::config::Config;
 use sim_node::{Node, NodeRole};
 use sim_store::keys::digest;
@@ -25,7 +26,8 @@ pub enum ReplicaState {
     WrongAddress,
     /// The link is down. A stuck attempt to sync is only abandoned after the given time.
     LinkDown(Span),
-    /// A node does not reply, or is in a load or a slowed save, which may take any time.
+    /// A node does not reply, or is in a load or a slowed save, which may take any time. Nor does a
+    /// link that was down from the start have to return.
     Undecided,
 }
 
@@ -33,7 +35,8 @@ impl ReplicaState {
     /// Returns the state of a replica that has the right address but no link.
     #[must_use]
     pub fn without_link(replica: &Config, master: &Config) -> ReplicaState {
-        if master.rdb_key_save_delay != 0 {
+        let password = replica.get("masterauth").unwrap_or_default();
+        if master.rdb_key_save_delay != 0 || password == SyncFailure::HELD_DOWN_PASSWORD {
             return ReplicaState::Undecided;
         }
         let seconds = replica.repl_timeout + master.repl_diskless_sync_delay;

@@ -92,12 +92,6 @@ impl KeyedScript {
         Some(KeyedScript { settings, keys, preamble, steps, omitted_checks: Vec::new() })
     }
 
-    /// Returns true if the scenario, whose plan is `plan`, gives its data a size, even one of zero.
-    pub(super) fn states_size(&self, plan: &Plan) -> bool {
-        let has_size = self.settings.data.as_ref().is_some_and(|data| data.value.size.is_some());
-        has_size || plan.restart_time() > Span::ZERO
-    }
-
     /// Returns this script for shards of some size, with time for each of the nodes to restart twice.
     /// It ends only once the last sync is over.
     pub(super) fn with_data(&self, data: ShardData, node_count: usize) -> KeyedScript {

@@ -1,12 +1,11 @@
 //! Runs a procedure that restarts servers once more, with enough data for a slow load.
-//!
-//! Neither extreme of an unknown size is safe: little data loses writes, and much is down for longer.
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::BaseScenario;
 use crate::base::dry_run::ProcedureDryRun;
 use crate::campaign::existing_keys::script::KeyedScript;
+use sim_analysis::unknowns;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Operation, Step};
 
@@ -31,11 +30,11 @@ impl SlowLoadHarm {
         base: &BaseScenario,
         seed: u64,
     ) -> Option<SlowLoadHarm> {
-        if base.procedure.is_none() || script.states_size(plan) || !restarts_member(plan) {
+        if base.procedure.is_none() || !restarts_member(plan) {
             return None;
         }
 
-        let data = plan.nodes.first()?.data.with_slow_load(base.timeout);
+        let data = unknowns::much_data(plan)?;
         let run = script.with_data(data, plan.nodes.len()).run(seed)?;
         let ProcedureDryRun { harm, failed_step, .. } = ProcedureDryRun::run(&run.plan, seed);
         let outage = harm.longest_outage.as_ref();

@@ -19,6 +19,9 @@ const EXPOSURE_MIN: Span = Span::secs(1);
 impl SurvivalReport<'_> {
     /// Returns the verdict, unless it is about something else than the failure domains.
     pub(in crate::report) fn headline(&self) -> Option<String> {
+        if self.report.status() == CampaignStatus::Undecided {
+            return self.undecided_headline();
+        }
         if let Some(failure) = self.script.failure_headline() {
             return Some(failure);
         }
@@ -127,7 +130,13 @@ impl SurvivalReport<'_> {
                 abbreviated_list(&fatal)
             );
         }
+        if let Some(loss) = self.conditional_loss() {
+            return format!("{loss}, but {pass}");
+        }
         let restarts = self.cases_matching(|fault| fault.kind == SurvivalFaultKind::Restart);
+        if restarts.reverts_to_snapshot() && self.campaign.lacks_save_points() {
+            return format!("LOSES ALL KEYS of a shard if its master restarts at once, but {pass}");
+        }
         if restarts.reverts_to_snapshot() {
             return format!("LOSES WRITES if a master restarts at once, but {pass}");
         }

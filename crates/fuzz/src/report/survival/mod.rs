@@ -8,6 +8,7 @@ mod json;
 mod restarts;
 mod script;
 mod table;
+mod unknowns;
 
 pub(super) use bounds::SearchScope;
 pub(super) use script::ScriptReport;
@@ -123,6 +124,7 @@ impl<'a> SurvivalReport<'a> {
         };
         let remedy = self.report.remedy.map(remedy::brief_lines).unwrap_or_default();
         let mut paragraphs = vec![
+            self.unknowns_paragraph(),
             self.script.script_loss_paragraph(),
             details,
             self.failed_restart_paragraph(),
@@ -153,7 +155,11 @@ impl<'a> SurvivalReport<'a> {
 
     fn full_paragraphs(&self) -> Vec<Vec<String>> {
         let mut paragraphs = Vec::from_iter(self.script.fault_free_paragraph());
-        paragraphs.extend([self.script.script_loss_paragraph(), self.failed_restart_paragraph()]);
+        paragraphs.extend([
+            self.unknowns_paragraph(),
+            self.script.script_loss_paragraph(),
+            self.failed_restart_paragraph(),
+        ]);
         paragraphs.extend(self.script.all_windows());
         paragraphs.extend([
             self.script.outage_during_script(),

@@ -19,6 +19,7 @@ const SURVIVING_SIDE_NOTE: &str = " (clients on the surviving side)";
 const SCRIPT_ONLY_NOTE: &str = "    checked only where the script has it, and not after a fault";
 const SNAPSHOT_REVERT_NOTE: &str =
     "a master's shard LOSES every write since the last snapshot (set `appendonly yes`)";
+const EMPTY_RESTART_NOTE: &str = "a master's shard LOSES ALL keys (set `appendonly yes`)";
 
 /// The faults of one row.
 struct RowCases<'a> {
@@ -279,7 +280,10 @@ impl<'a> SurvivalReport<'a> {
             match all.iter().filter_map(|cases| cases.max_lost_writes()).max() {
                 Some(0) if self.report.stats.writes.acknowledged == 0 => {}
                 Some(_) if all.iter().any(|cases| cases.reverts_to_snapshot()) => {
-                    parts.push(SNAPSHOT_REVERT_NOTE.to_owned());
+                    let is_empty = self.campaign.lacks_save_points();
+                    parts.push(
+                        if is_empty { EMPTY_RESTART_NOTE } else { SNAPSHOT_REVERT_NOTE }.to_owned(),
+                    );
                 }
                 Some(0) => parts.push(format!("no write lost{clients}")),
                 Some(lost) => parts.push(format!("up to {} lost", plural(lost as usize, "write"))),

@@ -114,13 +114,17 @@ impl dyn Backend<'_> + '_ {
         self.supervise(Some(Supervisor::Kubelet));
 
         // A deletion that names its pods implies that they exist.
-        let mut nodes = self.deletion_order(step, pods);
+        let mut nodes = pods.nodes.clone();
         if pods.action != PodAction::Delete || nodes.len() == self.plan().roster.members().count() {
             nodes.retain(|&node| self.pod_exists(node));
         }
         if nodes.is_empty() {
             let reason = StepDuration::skip_note("none of its pods has been started");
             return Ok(ActionProgress::Done(Some(reason)));
+        }
+
+        if step.has_random_evictions() {
+            self.shuffle_evictions(&mut nodes, &step.failure_domains);
         }
 
         self.apply_loading_time(pods.options.loading);
@@ -135,23 +139,16 @@ impl dyn Backend<'_> + '_ {
         Ok(ActionProgress::AwaitsPods)
     }
 
-    /// Returns the pods in the order of their deletion. kubectl requests the evictions of a worker
-    /// concurrently, so chance decides which of them a disruption budget admits first.
-    fn deletion_order(&self, step: &PlannedStep, pods: &PodStep) -> Vec<NodeNo> {
-        let mut order = pods.nodes.clone();
-        let has_budget = pods.options.is_sequential || pods.options.budget.is_some();
-        if pods.action != PodAction::Drain || !has_budget {
-            return order;
-        }
-
+    /// Shuffles the pods of each worker among their places in `order`.
+    fn shuffle_evictions(&self, order: &mut [NodeNo], workers: &[Vec<NodeNo>]) {
         let mut rng = self.script().seed.small_stream(RngPurpose::Eviction, self.now().0, 0);
-        for worker in &step.failure_domains {
+        for worker in workers {
+            let pods = Vec::from_iter(order.iter().copied().filter(|node| worker.contains(node)));
             let places = order.iter_mut().filter(|node| worker.contains(node));
-            for (place, node) in places.zip(rng.shuffled(worker)) {
+            for (place, node) in places.zip(rng.shuffled(&pods)) {
                 *place = node;
             }
         }
-        order
     }
 
     /// Gives every shard the size that takes `loading` to load, unless an earlier step has done so.

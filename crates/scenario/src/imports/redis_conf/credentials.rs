@@ -14,7 +14,7 @@ const OPTIONAL_RULES: [&str; 5] =
     ["&*", "allchannels", "alldbs", "sanitize-payload", "skip-sanitize-payload"];
 
 /// Returns the name that every version knows, if a directive has a password or a replica's user.
-pub(super) fn portable_name(name: &str) -> Option<&'static str> {
+pub(in crate::imports) fn portable_name(name: &str) -> Option<&'static str> {
     match name {
         "requirepass" => Some("requirepass"),
         "masterauth" | "primaryauth" => Some("masterauth"),

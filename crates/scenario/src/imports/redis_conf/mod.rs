@@ -8,6 +8,8 @@ mod credentials;
 mod ignored;
 mod include;
 
+pub(super) use credentials::portable_name;
+
 use std::collections::BTreeSet;
 
 use crate::diagnostic::Diagnostic;
@@ -28,6 +30,8 @@ const DEPTH_MAX: usize = 16;
 #[derive(Debug, Default)]
 pub(super) struct ConfSettings {
     pub(super) directives: Vec<Directive>,
+    /// The passwords and user names that were kept out of `directives`.
+    pub(super) skipped_credentials: Vec<Directive>,
     /// Notes about the directives that were ignored.
     pub(super) notes: Vec<String>,
     /// The ignored lines that may matter to a real cluster.
@@ -38,12 +42,15 @@ pub(super) struct ConfSettings {
 pub(super) fn read(
     text: &Located<String>,
     version: Version,
+    skips_credentials: bool,
     source: &mut Source,
     imports: &mut Imports<'_>,
     errors: &mut Vec<Diagnostic>,
 ) -> ConfSettings {
     let mut reader = ConfReader {
         version,
+        skips_credentials,
+        skipped_credentials: Vec::new(),
         source,
         imports,
         errors,
@@ -62,11 +69,13 @@ pub(super) fn read(
         reader.errors.extend(credentials::user_error(users, &reader.directives));
     }
 
-    let ConfReader { directives, not_modelled, unrecognised, mut notes, .. } = reader;
+    let ConfReader {
+        directives, skipped_credentials, not_modelled, unrecognised, mut notes, ..
+    } = reader;
     if !not_modelled.is_empty() {
         notes.insert(0, format!("redis.conf: not modelled: {}", not_modelled.join(", ")));
     }
-    ConfSettings { directives, notes, unrecognised }
+    ConfSettings { directives, skipped_credentials, notes, unrecognised }
 }
 
 /// Builds a directive whose name and value divide the span of their line.
@@ -90,6 +99,8 @@ fn may_be_valid_later(name: &str, value: &str) -> bool {
 
 struct ConfReader<'a, 'f> {
     version: Version,
+    skips_credentials: bool,
+    skipped_credentials: Vec<Directive>,
     source: &'a mut Source,
     imports: &'a mut Imports<'f>,
     errors: &'a mut Vec<Diagnostic>,
@@ -161,7 +172,7 @@ impl ConfReader<'_, '_> {
         if let Some(name) = credentials::portable_name(&directive.name.value) {
             return self.add_credential(name, directive);
         }
-        if credentials::defines_users(&directive) && !self.imports.skips_credentials() {
+        if credentials::defines_users(&directive) && !self.skips_credentials {
             return self.users.push(directive);
         }
 
@@ -188,11 +199,12 @@ impl ConfReader<'_, '_> {
     }
 
     fn add_credential(&mut self, name: &'static str, mut directive: Directive) {
-        if self.imports.skips_credentials() {
-            return;
-        }
         name.clone_into(&mut directive.name.value);
-        self.directives.push(directive);
+        if self.skips_credentials {
+            self.skipped_credentials.push(directive);
+        } else {
+            self.directives.push(directive);
+        }
     }
 
     /// Merges a `save` line into the combined directive. Save points accumulate, but an empty value

@@ -4,16 +4,17 @@ mod health;
 
 use std::collections::BTreeMap;
 
-use crate::listing::command::CommandTarget;
+use crate::listing::command::{CommandTarget, find_unique};
 use crate::listing::concatenation::Concatenation;
-use crate::listing::host::ListedHost;
 use crate::listing::lines::{TextLine, lines};
 use crate::listing::noise::{self, NoiseLine};
-use crate::listing::{ListedCluster, ListedNode, NodeInfo, NodeListing, Origin, ReplicaInfo, host};
+use crate::listing::{
+    ListedCluster, ListedNode, NodeInfo, NodeListing, Origin, ReplicaInfo, UnsavedChanges, host,
+};
 use sim_core::NodeId;
 
 /// The fields of one INFO reply.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct InfoReply {
     /// The offset of the first field or section in its text.
     start: usize,
@@ -253,6 +254,11 @@ impl InfoReply {
             master_address: self.master_address().or(info.master_address),
             has_other_databases: self.has_other_databases().or(info.has_other_databases),
             used_memory: self.counted_memory().or(info.used_memory),
+            data_memory: self.data_memory().or(info.data_memory),
+            unsaved: self.unsaved_changes().or(info.unsaved),
+            commands_per_second: self
+                .number("instantaneous_ops_per_sec")
+                .or(info.commands_per_second),
             memory_limit: self.number("maxmemory").or(info.memory_limit),
             uptime_seconds: self.number("uptime_in_seconds").or(info.uptime_seconds),
             stream_rate: self.stream_rate().or(info.stream_rate),
@@ -304,6 +310,37 @@ impl InfoReply {
         Some(self.number("used_memory")?.saturating_sub(exempt))
     }
 
+    /// Returns the memory without the backlog and the buffers. `used_memory_dataset` is no substitute,
+    /// because it omits the key tables.
+    fn data_memory(&self) -> Option<u64> {
+        let number = |name| self.number(name).unwrap_or(0);
+        let backlog =
+            self.number("mem_replication_backlog").or(self.number("repl_backlog_histlen"));
+        // Since Redis 7.0, the replicas share their buffer with the backlog.
+        let replication = self
+            .number("mem_total_replication_buffers")
+            .unwrap_or_else(|| backlog.unwrap_or(0).saturating_add(number("mem_clients_slaves")));
+        let buffers = ["mem_clients_normal", "mem_cluster_links", "mem_aof_buffer"].map(number);
+
+        let used = self.number("used_memory")?.saturating_sub(replication);
+        Some(buffers.into_iter().fold(used, u64::saturating_sub))
+    }
+
+    /// Returns the changes since the last save, unless a child process or an error may delay the next.
+    fn unsaved_changes(&self) -> Option<UnsavedChanges> {
+        let activities = ["loading", "rdb_bgsave_in_progress", "aof_rewrite_in_progress"];
+        let is_busy = activities.iter().any(|name| self.get(name) == Some("1"));
+        if is_busy || self.get("rdb_last_bgsave_status") == Some("err") {
+            return None;
+        }
+
+        let now = self.number("server_time_usec")? / 1_000_000;
+        Some(UnsavedChanges {
+            count: self.number("rdb_changes_since_last_save")?,
+            seconds: now.checked_sub(self.number("rdb_last_save_time")?)?,
+        })
+    }
+
     /// Returns the rate of the replication stream, unless a full resync adds to the traffic.
     fn stream_rate(&self) -> Option<u64> {
         if self.get("master_link_status") == Some("up") {
@@ -331,24 +368,10 @@ impl InfoReply {
 
     /// Returns the index of the node that sent this reply, if the input identifies it.
     fn identify(&self, nodes: &[ListedNode]) -> Option<usize> {
-        self.identify_by_pod(nodes)
-            .or_else(|| self.identify_by_host(nodes))
-            .or_else(|| find_unique(nodes, |node| self.matches_port(node)))
+        self.target
+            .find(nodes, self.own_port())
             .or_else(|| self.identify_by_replica(nodes))
             .or_else(|| self.identify_by_master(nodes))
-    }
-
-    fn identify_by_pod(&self, nodes: &[ListedNode]) -> Option<usize> {
-        let pod = self.target.pod.as_ref()?;
-        find_unique(nodes, |node| node.facts.pod.as_ref() == Some(pod))
-    }
-
-    fn identify_by_host(&self, nodes: &[ListedNode]) -> Option<usize> {
-        let host = match self.target.host.as_ref()? {
-            ListedHost::Ip(ip) => ip.to_string(),
-            ListedHost::Name(name) => name.clone(),
-        };
-        find_unique(nodes, |node| node.is_on(&host) && self.matches_port(node))
     }
 
     fn identify_by_replica(&self, nodes: &[ListedNode]) -> Option<usize> {
@@ -363,14 +386,13 @@ impl InfoReply {
         find_unique(nodes, |node| node.master() == Some(master.id))
     }
 
-    /// Returns true if the reply came from the node's port, or from an unknown one.
-    fn matches_port(&self, node: &ListedNode) -> bool {
-        self.has_port(node.address.port())
+    fn own_port(&self) -> Option<u16> {
+        self.get("tcp_port")?.parse().ok()
     }
 
+    /// Returns true if the reply came from `port`, or from an unknown one.
     fn has_port(&self, port: u16) -> bool {
-        let own = self.target.port.or_else(|| self.get("tcp_port")?.parse().ok());
-        own.is_none_or(|own| own == port)
+        self.target.port.or(self.own_port()).is_none_or(|own| own == port)
     }
 
     /// Returns the index of the `queried` node, unless the command has a target or roles differ.
@@ -383,13 +405,6 @@ impl InfoReply {
         let roles_agree = self.is_master().is_none_or(|is_master| is_master == is_listed_as_master);
         roles_agree.then_some(index)
     }
-}
-
-/// Returns the index of the matching node, if there is exactly one.
-fn find_unique(nodes: &[ListedNode], matches: impl Fn(&ListedNode) -> bool) -> Option<usize> {
-    let index = nodes.iter().position(&matches)?;
-    let is_unique = !nodes[index + 1..].iter().any(matches);
-    is_unique.then_some(index)
 }
 
 fn node_at<'n>(nodes: &'n [ListedNode], host: &str, port: &str) -> Option<&'n ListedNode> {

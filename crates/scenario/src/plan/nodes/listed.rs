@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::diagnostic::Diagnostic;
 use crate::file::{ClusterTable, Directive, Directives, ZoneHosts};
-use crate::listing::{self, ListedNode, ListingError, TextRange};
+use crate::listing::{self, ListedNode, listing_diagnostics, span_in};
 use crate::located::Located;
 use crate::node_directory::GroupKind;
 use crate::plan::nodes::{Builder, InitialClusterAndMasters};
@@ -205,32 +205,4 @@ fn masters(nodes: &[ListedNode], numbers: &BTreeMap<NodeId, NodeNo>) -> Vec<Init
         });
     }
     masters
-}
-
-/// Converts a range within a listing to a span in the source. If the TOML string contains escapes,
-/// returns the span of the whole string instead.
-pub(in crate::plan) fn span_in(text: &Located<String>, part: &TextRange) -> ByteSpan {
-    if text.span.len() != text.value.len() {
-        return text.span.clone();
-    }
-    text.span.start + part.start..text.span.start + part.end
-}
-
-/// Converts the errors in a listing to diagnostics.
-pub(crate) fn listing_diagnostics(
-    text: &Located<String>,
-    errors: Vec<ListingError>,
-) -> Vec<Diagnostic> {
-    errors.into_iter().map(|error| diagnostic(text, error)).collect()
-}
-
-fn diagnostic(text: &Located<String>, error: ListingError) -> Diagnostic {
-    let ListingError { problem, span: part, related } = error;
-    let hint = problem.hint().map(str::to_owned);
-    let found = Diagnostic::new(problem.to_string(), span_in(text, &part), problem.expected());
-    let found = found.maybe_hint(hint);
-    match related {
-        Some((other, label)) => found.with_secondary(span_in(text, &other), label),
-        None => found,
-    }
 }

@@ -3,11 +3,9 @@
 mod addresses;
 mod listed;
 mod names;
+mod pods;
 mod ranges;
 mod shared_addresses;
-
-pub(crate) use listed::listing_diagnostics;
-pub(super) use listed::span_in;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,7 +15,7 @@ use crate::file::{
     ClusterTable, DataTable, Directive, Directives, NodeTable, NodesConfValue, ScenarioFile,
 };
 use crate::located::Located;
-use crate::node_directory::{DEFAULT_IP, GroupKind, NodeDirectory};
+use crate::node_directory::{DEFAULT_IP, GroupKind, NodeDirectory, is_group_name};
 use crate::plan::directive::bad_directive;
 use crate::plan::{
     Header, InitialCluster, NodePlan, ServerChoice, ShardData, ValueReader, data, defects, header,
@@ -59,6 +57,9 @@ pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReade
     let formed = builder.add_cluster(file);
     for node in &file.node {
         builder.read_node(&node.value, formed.is_some());
+    }
+    if let Some(cluster) = &file.cluster {
+        builder.read_pods(&cluster.value);
     }
     let has_node_errors = builder.reader.errors.len() > errors_before;
     builder.check_shared_addresses(file);
@@ -752,13 +753,6 @@ fn size_error(
         return Some(Diagnostic::new(format!("too many nodes: {count}"), span.clone(), label));
     }
     None
-}
-
-/// Returns true if `name` is valid for a zone, a host or a server label.
-#[must_use]
-pub fn is_group_name(name: &str) -> bool {
-    let is_word = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
-    !name.is_empty() && name.chars().all(is_word)
 }
 
 /// Replaces `{port}` in a directive's value with the node's port.

@@ -25,9 +25,9 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use crate::diagnostic::Diagnostic;
+use crate::listing::span_in;
 use crate::located::Located;
 use crate::plan::ValueReader;
-use crate::plan::nodes::span_in;
 use sim_core::Time;
 use sim_core::text::split_args;
 use sim_engine::{ClientAction, ExternalAction, RecordedAction, RemoteAction};

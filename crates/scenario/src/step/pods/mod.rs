@@ -153,6 +153,19 @@ fn parse(
     Ok(Step::Pods(PodStep { action, nodes, options, is_awaited: !flags.returns_at_once }))
 }
 
+/// Parses the options that all pod steps have by default.
+pub(crate) fn parse_default_options(cursor: &mut Cursor<'_>) -> Result<PodOptions, Diagnostic> {
+    let mut options = PodAction::Delete.defaults();
+    while let Some(word) = cursor.peek() {
+        if ["for", "one-at-a-time"].contains(&word.text.as_str()) {
+            let message = format!("`{}` is no property of the pods", word.text);
+            return Err(Diagnostic::new(message, word.span.clone(), "write it in the step"));
+        }
+        parse_option(cursor, PodAction::Drain, &mut options)?;
+    }
+    Ok(options)
+}
+
 /// Parses a pod, worker or StatefulSet, and returns its nodes. `word` is the cursor's next word.
 fn parse_target(
     cursor: &mut Cursor<'_>,
@@ -345,7 +358,7 @@ fn parse_option(
             options.budget = Some(Budget::MinAvailable(count));
         }
         "readiness" => options.readiness = cursor.one_of("a readiness probe", &Readiness::ALL)?,
-        _ => return Err(unknown_name(word, "an option", Vec::new())),
+        _ => return Err(unknown_name(word, "an option", OPTIONS.split(' ').collect())),
     }
     Ok(())
 }

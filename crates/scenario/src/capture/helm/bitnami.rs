@@ -1,9 +1,9 @@
 //! Bitnami's charts `redis-cluster` 13.0.5 and `valkey-cluster` 3.0.25, and their images.
 
-use crate::settings::ConvertedSettings;
-use crate::settings::helm::values::{Values, is_empty, scalar};
+use crate::capture::formats::ChartSettings;
+use crate::capture::helm::values::{Values, is_empty, scalar};
+use crate::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
 use sim_core::Span;
-use sim_scenario::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
 
 /// The lines of the charts' redis.conf that differ from a server's defaults, or are rewritten.
 const DEFAULT_CONF: [&str; 3] =
@@ -36,7 +36,7 @@ struct Environment {
 }
 
 /// Converts the values of the chart for `server`, which is `redis` or `valkey`.
-pub(super) fn convert(mut values: Values<'_>, server: &str) -> ConvertedSettings {
+pub(super) fn convert(mut values: Values<'_>, server: &str) -> ChartSettings {
     let (chart, tag) = if server == "valkey" { ("3.0", "8.1.3") } else { ("13.0", "8.2.1") };
     values.assume(&format!("the defaults of Bitnami's {server}-cluster chart {chart}"));
     values.image("image.repository", "image.tag", server, tag);

@@ -1,29 +1,29 @@
 //! Derives the state of a replication link from the INFO of its two ends.
 
-use sim_scenario::listing::{ListedCluster, ListedNode, NodeInfo, ReplicaInfo};
+use crate::listing::{ListedCluster, ListedNode, NodeInfo, ReplicaInfo};
 
 /// Redis 6.2 reports the Unix time as the age of a link that has never been up.
 const EARLIEST_UNIX_TIME: u64 = 1_000_000_000;
 
 /// The link from a replica to its running master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Link {
+pub enum Link {
     Up,
     Unknown,
     Down(Disconnection),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Disconnection {
-    pub(crate) age: LinkAge,
+pub struct Disconnection {
+    pub age: LinkAge,
     /// Whether the replica is known to have none of its master's keys.
-    pub(crate) is_empty: bool,
-    pub(super) offset: Option<u64>,
+    pub is_empty: bool,
+    pub offset: Option<u64>,
 }
 
 /// The time for which a link has been down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum LinkAge {
+pub enum LinkAge {
     Seconds(u64),
     /// Simulated as too long for an automatic failover.
     Unknown,
@@ -32,18 +32,37 @@ pub(crate) enum LinkAge {
 }
 
 impl Disconnection {
-    pub(super) const NEVER_SYNCED: Disconnection =
+    pub const NEVER_SYNCED: Disconnection =
         Disconnection { age: LinkAge::NeverUp, is_empty: true, offset: None };
 
+    /// Returns the fields of a replica's INFO from which [`Link::of`] derives this state again.
+    pub(crate) fn info_fields(self) -> String {
+        let mut text = "master_link_status:down\n".to_owned();
+        match self.age {
+            LinkAge::Seconds(age) => text += &format!("master_link_down_since_seconds:{age}\n"),
+            LinkAge::NeverUp => text += "master_link_down_since_seconds:-1\n",
+            LinkAge::Unknown => {}
+        }
+        if let Some(offset) = self.offset {
+            text += &format!("master_repl_offset:{offset}\n");
+        }
+        if self.is_empty {
+            text += "# Keyspace\n";
+        }
+        text
+    }
+
     /// Returns true if the simulated replica never needs a link, for either its keys or its age.
-    pub(super) fn starts_unsynced(self) -> bool {
+    #[must_use]
+    pub fn starts_unsynced(self) -> bool {
         self.is_empty && !matches!(self.age, LinkAge::Seconds(_))
     }
 }
 
 impl Link {
     /// Returns `None` unless `replica` has a running master.
-    pub(super) fn of(replica: &ListedNode, cluster: &ListedCluster) -> Option<Link> {
+    #[must_use]
+    pub fn of(replica: &ListedNode, cluster: &ListedCluster) -> Option<Link> {
         let master_id = replica.master()?;
         let master = cluster.nodes.iter().find(|node| node.id == master_id && node.is_up)?;
         let no_info = NodeInfo::default();
@@ -71,7 +90,8 @@ impl Link {
         Some(Link::Down(Disconnection { age, is_empty, offset: own.offset }))
     }
 
-    pub(crate) fn disconnection(self) -> Option<Disconnection> {
+    #[must_use]
+    pub fn disconnection(self) -> Option<Disconnection> {
         match self {
             Link::Down(disconnection) => Some(disconnection),
             Link::Up | Link::Unknown => None,

@@ -7,16 +7,16 @@ use std::collections::BTreeSet;
 
 use yaml_rust2::Yaml;
 
-use crate::settings::ConvertedSettings;
+use crate::capture::formats::ChartSettings;
+use crate::listing::Origin;
+use crate::step::PodCount;
 use sim_core::Span;
-use sim_scenario::listing::Origin;
-use sim_scenario::step::PodCount;
 
 pub(super) struct Values<'y> {
     root: &'y Yaml,
     used: BTreeSet<String>,
     irrelevant: BTreeSet<String>,
-    pub(super) result: ConvertedSettings,
+    pub(super) result: ChartSettings,
 }
 
 impl<'y> Values<'y> {
@@ -25,7 +25,7 @@ impl<'y> Values<'y> {
             root,
             used: BTreeSet::new(),
             irrelevant: BTreeSet::new(),
-            result: ConvertedSettings::default(),
+            result: ChartSettings::default(),
         }
     }
 
@@ -148,7 +148,7 @@ impl<'y> Values<'y> {
         self.result.settings_notes.assumptions.push(text.to_owned());
     }
 
-    pub(super) fn finish(mut self, lines: &[String]) -> ConvertedSettings {
+    pub(super) fn finish(mut self, lines: &[String]) -> ChartSettings {
         self.report_unused(self.root, "");
         if !self.used.is_empty() {
             let used = Vec::from_iter(self.used).join(", ");

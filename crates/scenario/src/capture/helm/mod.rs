@@ -8,7 +8,7 @@ mod values;
 use yaml_rust2::parser::Parser;
 use yaml_rust2::{Event, Yaml, YamlLoader};
 
-use crate::settings::{ConvertedSettings, SettingsError};
+use crate::capture::formats::{ChartSettings, SettingsError};
 use values::Values;
 
 /// The loader copies the target of each alias, so nested aliases grow exponentially.
@@ -37,7 +37,7 @@ pub(super) fn is_yaml(text: &str) -> bool {
 }
 
 /// Detects which Helm chart a values file is for, and converts it to simulation settings.
-pub(super) fn convert(text: &str) -> Result<ConvertedSettings, SettingsError> {
+pub(super) fn convert(text: &str) -> Result<ChartSettings, SettingsError> {
     let documents = parse(text)?;
     let mut documents = documents.iter().filter(|document| document.is_hash());
     let root = documents.next().ok_or(SettingsError::UnknownChart)?;
@@ -54,6 +54,7 @@ pub(super) fn convert(text: &str) -> Result<ConvertedSettings, SettingsError> {
         bitnami::convert(values, server)
     };
 
+    add_passwords(root, &mut converted.passwords);
     if documents.next().is_some() {
         converted
             .settings_notes
@@ -61,6 +62,15 @@ pub(super) fn convert(text: &str) -> Result<ConvertedSettings, SettingsError> {
             .insert("the YAML documents after the first".to_owned());
     }
     Ok(converted)
+}
+
+fn add_passwords(parent: &Yaml, passwords: &mut Vec<String>) {
+    for (key, value) in parent.as_hash().into_iter().flatten() {
+        if key.as_str() == Some("password") {
+            passwords.extend(values::scalar(value));
+        }
+        add_passwords(value, passwords);
+    }
 }
 
 /// Returns `redis` or `valkey` if the values are for one of Bitnami's charts.

@@ -1,9 +1,9 @@
 //! OT-CONTAINER-KIT's `redis-cluster` chart, with its operator and its image.
 
-use crate::settings::ConvertedSettings;
-use crate::settings::helm::values::Values;
+use crate::capture::formats::ChartSettings;
+use crate::capture::helm::values::Values;
+use crate::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
 use sim_core::Span;
-use sim_scenario::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
 
 /// The directives that the image's start script sets in cluster mode, and for persistence.
 const CLUSTER_CONF: [&str; 2] = ["cluster-node-timeout 5000", "cluster-require-full-coverage no"];
@@ -31,7 +31,7 @@ struct RoleOptions {
 }
 
 /// Converts the values of OT-CONTAINER-KIT's Redis Cluster chart to simulation settings.
-pub(super) fn convert(mut values: Values<'_>) -> ConvertedSettings {
+pub(super) fn convert(mut values: Values<'_>) -> ChartSettings {
     values.assume("the defaults of OT-CONTAINER-KIT's chart and image");
     values.assume("the operator neither generates redis.conf nor repairs the cluster");
     values.result.settings_notes.has_operator = true;

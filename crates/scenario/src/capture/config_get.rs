@@ -2,11 +2,10 @@
 
 use serde_json::Value;
 
-use crate::settings::{ConvertedSettings, PER_NODE_DIRECTIVES, SettingsError, SettingsNotes};
+use crate::capture::formats::SettingsError;
+use crate::listing::is_endpoint;
 use sim_core::text::split_args;
 use sim_node::config::{self, Support};
-use sim_scenario::listing::Origin;
-use sim_scenario::units::plural;
 
 type Pairs = Vec<(String, String)>;
 /// A line with its 1-based number.
@@ -25,9 +24,53 @@ const ERRORS: [&str; 7] = [
     "Error from server",
 ];
 
-/// Detects the format of CONFIG GET output and converts it. Returns `None` for any other text.
-pub(super) fn convert(text: &str) -> Result<Option<ConvertedSettings>, SettingsError> {
-    let lines = reply_lines(text)?;
+/// One node's reply.
+#[derive(Debug, Clone)]
+pub(super) struct ConfigReply {
+    /// The address with which `--cluster call` starts the reply, including its colon.
+    pub(super) prefix: Option<String>,
+    pub(super) pairs: Pairs,
+}
+
+/// Parses the reply of one node, or those that `--cluster call` prints. Returns `None` for a text in
+/// another format.
+pub(super) fn parse(text: &str) -> Result<Option<Vec<ConfigReply>>, SettingsError> {
+    let mut parts: Vec<(Option<&str>, Vec<NumberedLine<'_>>)> = vec![(None, Vec::new())];
+    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+        let (prefix, line) = split_prefix(line);
+        match parts.last_mut() {
+            Some((_, lines)) if prefix.is_none() => lines.push((number, line)),
+            _ => parts.push((prefix, vec![(number, line)])),
+        }
+    }
+
+    let mut replies = Vec::new();
+    for (prefix, lines) in parts {
+        match parse_reply(&lines) {
+            Ok(Some(pairs)) => {
+                replies.push(ConfigReply { prefix: prefix.map(str::to_owned), pairs })
+            }
+            Ok(None) => return Ok(None),
+            Err(SettingsError::Empty) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    if replies.is_empty() { Err(SettingsError::Empty) } else { Ok(Some(replies)) }
+}
+
+/// Splits off the address that `--cluster call` prints before a reply.
+pub(super) fn split_prefix(line: &str) -> (Option<&str>, &str) {
+    let (first, rest) = line.split_once(' ').unwrap_or((line, ""));
+    if first.strip_suffix(':').is_some_and(is_endpoint) {
+        (Some(first), rest)
+    } else {
+        (None, line)
+    }
+}
+
+/// Detects the format of a reply and parses it.
+fn parse_reply(lines: &[NumberedLine<'_>]) -> Result<Option<Pairs>, SettingsError> {
+    let lines = without_messages(lines)?;
     let mut content = lines.iter().map(|(_, line)| *line).filter(|line| !is_blank(line));
     // Skip empty JSON replies.
     let Some(first_line) = content.find(|line| !matches!(*line, "{}" | "[]" | "null")) else {
@@ -48,14 +91,14 @@ pub(super) fn convert(text: &str) -> Result<Option<ConvertedSettings>, SettingsE
     } else {
         return Ok(None);
     };
-    Ok(Some(to_conf(&pairs)))
+    Ok(Some(pairs))
 }
 
 /// Returns the lines of the reply, without the command and the messages that were copied with it.
-fn reply_lines(text: &str) -> Result<Vec<NumberedLine<'_>>, SettingsError> {
+fn without_messages<'t>(all: &[NumberedLine<'t>]) -> Result<Vec<NumberedLine<'t>>, SettingsError> {
     let mut lines = Vec::new();
-    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
-        if is_command(line) || MESSAGES.iter().any(|message| line.starts_with(message)) {
+    for &(number, line) in all {
+        if is_command(line) || is_message(line) {
             continue;
         }
         if ERRORS.iter().any(|error| line.starts_with(error)) {
@@ -64,6 +107,10 @@ fn reply_lines(text: &str) -> Result<Vec<NumberedLine<'_>>, SettingsError> {
         lines.push((number, line));
     }
     Ok(lines)
+}
+
+pub(super) fn is_message(line: &str) -> bool {
+    MESSAGES.iter().any(|message| line.starts_with(message))
 }
 
 fn is_command(line: &str) -> bool {
@@ -83,7 +130,7 @@ fn is_blank(line: &str) -> bool {
 }
 
 /// Matches a directive of any version. A redis.conf never has a name on a line of its own.
-fn is_known(line: &str) -> bool {
+pub(super) fn is_known(line: &str) -> bool {
     config::find(line).is_some() || config::newer_directive(line).is_some()
 }
 
@@ -162,8 +209,9 @@ fn parse_json(lines: &[NumberedLine<'_>]) -> Result<Pairs, SettingsError> {
         Err(error) => return Err(SettingsError::Json(error.to_string())),
     };
 
-    // The lines have been joined, so all errors are reported for line 1.
-    let numbered: Vec<_> = words.into_iter().map(|word| (1, word)).collect();
+    // The lines have been joined, so all errors are reported for the first.
+    let first = lines.iter().find(|(_, line)| !is_blank(line)).map_or(1, |(number, _)| *number);
+    let numbered: Vec<_> = words.into_iter().map(|word| (first, word)).collect();
     pair_up(&numbered)
 }
 
@@ -185,56 +233,15 @@ fn pair_up(words: &[(usize, String)]) -> Result<Pairs, SettingsError> {
     Ok(pairs)
 }
 
-/// Writes the directives that can affect a cluster. The server has already validated all names, so
-/// an unknown one is not a typo.
-fn to_conf(pairs: &Pairs) -> ConvertedSettings {
-    let mut conf = String::new();
-    let mut modelled = 0;
-    let mut settings_notes = SettingsNotes::default();
-    for (name, value) in pairs {
-        if PER_NODE_DIRECTIVES.contains(&name.as_str()) {
-            continue;
-        }
-        match support(name) {
-            Some(Support::Modelled) => {
-                modelled += 1;
-                conf += &conf_line(name, value);
-            }
-            // These are kept so that reports can state which behaviour is not simulated.
-            Some(Support::Ignored(_)) if !value.is_empty() => conf += &conf_line(name, value),
-            None if !name.starts_with("tls-") => {
-                settings_notes.unrecognised.insert(name.clone());
-            }
-            _ => {}
-        }
-    }
-
-    let mut note = format!("read {} from CONFIG GET output", plural(pairs.len(), "setting"));
-    let ignored = pairs.len() - modelled;
-    if ignored > 0 {
-        note.push_str(&format!(", and ignored {ignored} as not modelled or specific to one node"));
-    }
-
-    let names: Vec<&str> = pairs.iter().map(|(name, _)| name.as_str()).collect();
-    let origin = Origin::of_conf(&names.join("\n"));
-    ConvertedSettings {
-        conf,
-        origin,
-        notes: vec![note],
-        settings_notes,
-        ..ConvertedSettings::default()
-    }
-}
-
 /// Returns the level of support for a directive, or `None` if no version has it.
-fn support(name: &str) -> Option<Support> {
+pub(super) fn support(name: &str) -> Option<Support> {
     match config::find(name) {
         Some(directive) => Some(directive.support),
         None => config::newer_directive(name).map(|directive| directive.support),
     }
 }
 
-fn conf_line(name: &str, value: &str) -> String {
+pub(super) fn conf_line(name: &str, value: &str) -> String {
     let needs_quotes = value.is_empty() || value.contains(['"', '\'', '\\', '\n']);
     if needs_quotes { format!("{name} {value:?}\n") } else { format!("{name} {value}\n") }
 }
