@@ -40,7 +40,8 @@ pub(super) fn has_go_structs(line: TextLine<'_>) -> bool {
 
 /// Detects the format of the reply that starts at the first line, if there is one.
 pub(super) fn detect_format(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
-    if let Some((form, _)) = go::structs(*lines.first()?) {
+    let first = lines.first().filter(|line| !line.text.trim_ascii().is_empty())?;
+    if let Some((form, _)) = go::structs(*first) {
         return Some(form);
     }
 
