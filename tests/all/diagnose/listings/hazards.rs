@@ -235,7 +235,7 @@ fn no_spare_replica_replaces_a_master_that_is_listed_without_one() {
     let project = Project::with(&[("nodes.txt", &with_third_replica("master"))]);
     let text =
         Finished::of(project.command("whatif nodes.txt --runs 1").arg("kill 10.0.0.3:6379")).stdout;
-    assert!(text.contains("Redis does NOT recover"), "{text}");
+    assert!(text.replace('\n', " ").contains("Redis does NOT recover"), "{text}");
 }
 
 #[test]
