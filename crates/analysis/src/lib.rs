@@ -4,6 +4,8 @@
 //! |---|---|
 //! | [`trace`] | records the commands, the faults and the nodes' decisions, and analyses them after the run |
 //! | [`sweep`] | measures a plan over many seeds |
+//! | [`placement`] | judges the loss of some nodes without a run |
+//! | [`unknowns`] | lists the ends of the facts that a capture does not show |
 //! | [`lesson`] | checks the goals of a lesson |
 //! | [`traffic`] | audits the commands of real clients |
 //! | [`server_log`] | reads the messages in the logs of real servers |
@@ -34,6 +36,7 @@
 //! socket, and its only file access reads the host's memory usage from `/proc` and `/sys`.
 
 pub mod lesson;
+pub mod placement;
 pub mod report;
 pub mod server_log;
 pub mod sweep;

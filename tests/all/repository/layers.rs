@@ -90,7 +90,12 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ),
     (
         "crates/analysis/src",
-        &[&["server_log", "trace"], &["sweep", "traffic", "unknowns"], &["lesson"], &["report"]],
+        &[
+            &["placement", "server_log", "trace"],
+            &["sweep", "traffic", "unknowns"],
+            &["lesson"],
+            &["report"],
+        ],
     ),
     (
         "crates/servers/src",

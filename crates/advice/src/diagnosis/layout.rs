@@ -50,6 +50,7 @@ impl Diagnosis {
 
         push_if_nonempty(&mut problems, Problem::NoReplica, self.masters_without_replica());
         push_if_nonempty(&mut problems, Problem::NoFailover, self.masters_with_failover_disabled());
+        problems.extend(self.spare_replica_problems());
 
         if hosts.len() > 1 && !are_hosts_ambiguous {
             for master in self.shards().filter(|master| self.shares_host_with_all_replicas(master))

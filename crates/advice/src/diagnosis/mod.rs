@@ -29,6 +29,7 @@ mod service;
 mod setup;
 mod shards;
 mod shared_addresses;
+mod spare_replicas;
 mod spread;
 mod symptoms;
 #[cfg(test)]
@@ -42,6 +43,7 @@ pub use crate::diagnosis::advice::{
 };
 pub use crate::diagnosis::concerns::{Concern, MissingEvidence};
 pub use crate::diagnosis::excerpt::{Diagnosed, Excerpt};
+pub use crate::diagnosis::spare_replicas::LossUnit;
 pub use crate::diagnosis::symptoms::Symptom;
 pub use crate::diagnosis::zones::ZoneProblem;
 pub(crate) use advice::RepairPhase;
@@ -164,6 +166,9 @@ pub enum Problem {
     NoReplica(Vec<NodeId>),
     /// Every replica of these masters has `cluster-replica-no-failover` set.
     NoFailover(Vec<NodeId>),
+    /// The loss of one node, host or zone leaves the shards of these masters with fewer replicas than
+    /// `min-replicas-to-write`.
+    NoSpareReplica(LossUnit, Vec<NodeId>),
     /// All replicas of this master are on the same host as the master.
     ReplicasOnMasterHost(NodeId),
     /// The loss of a zone would make slots unavailable.

@@ -28,6 +28,7 @@ impl Problem {
                 | Problem::LinkDown(_)
                 | Problem::WrongOwnAddress(_)
                 | Problem::SingleHost(_)
+                | Problem::NoSpareReplica(..)
                 | Problem::ZoneRisk(_)
         )
     }

@@ -69,8 +69,11 @@ impl Diagnosis {
         if has_concerns || is_in_doubt { Availability::Unknown } else { Availability::Served }
     }
 
-    /// Returns `min-replicas-to-write`, or 0 if the settings lack it.
+    /// Returns `min-replicas-to-write`, or 0 if the settings lack it or turn it off.
     pub(crate) fn min_replicas(&self) -> usize {
+        if self.number_setting(["min-replicas-max-lag", "min-slaves-max-lag"]) == Some(0) {
+            return 0;
+        }
         self.number_setting(["min-replicas-to-write", "min-slaves-to-write"]).unwrap_or(0)
     }
 

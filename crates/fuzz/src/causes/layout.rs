@@ -2,9 +2,10 @@
 
 use crate::base::topology::Topology;
 use crate::exhaustive::PartitionUnit;
-use crate::exhaustive::domains::{FailureDomain, OutageReason};
+use crate::exhaustive::domains::{FailureDomain, after_losing};
 use crate::trial::promise::{failed_step, is_promise};
 use crate::trial::{self, LoggedTrial};
+use sim_analysis::placement::OutageReason;
 use sim_core::{SLOTS, SharedSort, Time};
 use sim_engine::{NodeNo, ProcessStatus, Site, World};
 use sim_runner::{Options, WorldView};
@@ -46,7 +47,7 @@ impl PlacementProblem {
         for side in reachable_sides(&during) {
             let mut lost = topology.nodes();
             lost.retain(|node| !side.contains(node));
-            let reason = OutageReason::after_losing(&lost, &topology, plan)?;
+            let reason = after_losing(&lost, &topology, plan)?;
             losses.push((lost, reason));
         }
         losses.shared_sort_by_key(|(lost, _)| lost.len());

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::topology::{Topology, TopologyShard};
+use crate::base::topology::Topology;
 use crate::exhaustive::PartitionUnit;
 use crate::trial;
-use sim_core::{SlotSet, majority};
+use sim_analysis::placement::{self, DamagedShard, OutageReason, Survivor};
 use sim_engine::NodeNo;
 use sim_scenario::listing::is_synthetic;
 use sim_scenario::plan::Plan;
@@ -21,29 +21,12 @@ pub(crate) struct FailureDomain {
     pub(crate) outage_reason: Option<OutageReason>,
 }
 
-/// The reason why the remaining nodes cannot serve all slots.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum OutageReason {
-    NoCopy(SlotSet),
-    NoMajority {
-        lost: usize,
-        masters: usize,
-    },
-    /// All remaining replicas of the slots have `cluster-replica-no-failover`.
-    NoEligibleReplica(SlotSet),
-    TooFewReplicas {
-        slots: SlotSet,
-        remaining: usize,
-        needed: usize,
-    },
-}
-
 impl FailureDomain {
     /// Returns the domains of one kind. They are the groups that a step such as `kill zone a` names.
     pub(crate) fn all(unit: PartitionUnit, topology: &Topology, plan: &Plan) -> Vec<FailureDomain> {
         let mut domains = FailureDomain::from_nodes(&topology.nodes(), unit, plan);
         for domain in &mut domains {
-            domain.outage_reason = OutageReason::after_losing(&domain.nodes, topology, plan);
+            domain.outage_reason = after_losing(&domain.nodes, topology, plan);
         }
         domains
     }
@@ -168,42 +151,28 @@ fn hosts(plan: &Plan, members: &[NodeNo]) -> Vec<(String, Vec<NodeNo>)> {
     named.into_iter().chain(by_address).collect()
 }
 
-impl OutageReason {
-    /// Returns what the nodes of `topology` lack once `lost` are gone, if anything.
-    pub(crate) fn after_losing(
-        lost: &[NodeNo],
-        topology: &Topology,
-        plan: &Plan,
-    ) -> Option<OutageReason> {
-        let shards = Vec::from_iter(topology.shards.iter().filter(|shard| !shard.slots.is_empty()));
-        let survivors = |shard: &TopologyShard| {
-            let nodes = shard.nodes.iter().filter(|node| !lost.contains(node));
-            Vec::from_iter(nodes.map(|node| &plan.nodes[node.index()].config))
-        };
-        if let Some(shard) = shards.iter().find(|shard| survivors(shard).is_empty()) {
-            return Some(OutageReason::NoCopy(shard.slots.clone()));
+/// Returns the reason why the nodes of `topology` cannot serve all slots without `lost`.
+pub(crate) fn after_losing(
+    lost: &[NodeNo],
+    topology: &Topology,
+    plan: &Plan,
+) -> Option<OutageReason> {
+    let survivor = |node: &NodeNo| {
+        let config = &plan.nodes[node.index()].config;
+        Survivor {
+            nofailover: config.replica_no_failover,
+            required_replicas: config.required_replicas() as usize,
         }
+    };
 
-        let masters = shards.len();
-        let lost_masters = shards.iter().filter(|shard| lost.contains(&shard.nodes[0])).count();
-        if masters - lost_masters < majority(masters) {
-            return Some(OutageReason::NoMajority { lost: lost_masters, masters });
-        }
-
-        for shard in shards {
-            let configs = survivors(shard);
-            let slots = shard.slots.clone();
-            if lost.contains(&shard.nodes[0])
-                && configs.iter().all(|config| config.replica_no_failover)
-            {
-                return Some(OutageReason::NoEligibleReplica(slots));
-            }
-            let remaining = configs.len() - 1;
-            let needed = configs[0].min_replicas_to_write as usize;
-            if remaining < needed {
-                return Some(OutageReason::TooFewReplicas { slots, remaining, needed });
-            }
-        }
-        None
+    let mut shards = Vec::new();
+    for shard in topology.shards.iter().filter(|shard| !shard.slots.is_empty()) {
+        let remaining = shard.nodes.iter().filter(|node| !lost.contains(node));
+        shards.push(DamagedShard {
+            slots: &shard.slots,
+            has_lost_master: shard.nodes.first().is_some_and(|master| lost.contains(master)),
+            survivors: remaining.map(survivor).collect(),
+        });
     }
+    placement::outage_reason(&shards)
 }

@@ -3,8 +3,9 @@
 use crate::campaign::Finding;
 use crate::causes::layout::{LostNodes, PlacementProblem};
 use crate::exhaustive::PartitionUnit;
-use crate::exhaustive::domains::{FailureDomain, OutageReason};
+use crate::exhaustive::domains::FailureDomain;
 use crate::report::{ReplayCache, abbreviated_list};
+use sim_analysis::placement::OutageReason;
 use sim_analysis::trace::format::{capitalize, slots_phrase};
 use sim_scenario::units::plural;
 

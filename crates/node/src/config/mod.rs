@@ -390,6 +390,12 @@ impl Config {
         self.maxmemory != 0 && self.untyped_text("maxmemory-policy", "noeviction") != "noeviction"
     }
 
+    /// Returns the good replicas without which a master refuses writes. A lag of 0 turns the check off.
+    #[must_use]
+    pub fn required_replicas(&self) -> u32 {
+        if self.min_replicas_max_lag > 0 { self.min_replicas_to_write } else { 0 }
+    }
+
     /// Returns the names and values of the directives that match a glob pattern, in `CONFIG GET`
     /// order.
     #[must_use]

@@ -575,7 +575,6 @@ impl Node {
     #[must_use]
     pub fn lacks_good_replicas(&self) -> bool {
         self.replication.master.is_none()
-            && self.config.min_replicas_max_lag > 0
-            && self.replication.good_replicas < self.config.min_replicas_to_write
+            && self.replication.good_replicas < self.config.required_replicas()
     }
 }

@@ -89,7 +89,7 @@ impl Node {
     fn downstream_info(&self, info: &mut InfoLines) {
         let replication = &self.replication;
         info.add("connected_slaves", replication.replicas.len());
-        if self.config.min_replicas_to_write > 0 && self.config.min_replicas_max_lag > 0 {
+        if self.config.required_replicas() > 0 {
             info.add("min_slaves_good_slaves", replication.good_replicas);
         }
 

@@ -14,6 +14,7 @@ mod plans;
 mod restarts;
 mod safeguards;
 mod settings;
+mod spare_replicas;
 
 use std::net::SocketAddr;
 

@@ -133,6 +133,7 @@ impl DiagnosisReport<'_> {
         let text = match &finding.problem {
             Problem::SingleHost(_) => "",
             Problem::ZoneRisk(problem) => return placement::advice(problem),
+            Problem::NoSpareReplica(unit, _) => return placement::spare_replica_advice(*unit),
             Problem::BrokenBusLink { .. } => {
                 "Check that the nodes can reach each other's bus ports (after the `@`)."
             }

@@ -42,6 +42,7 @@ pub(super) fn kind(trouble: &Problem) -> &'static str {
         Problem::MastersOnOneHost { .. } => "masters-on-one-host",
         Problem::NoReplica(_) => "no-replica",
         Problem::NoFailover(_) => "no-failover",
+        Problem::NoSpareReplica(..) => "no-spare-replica",
         Problem::ReplicasOnMasterHost(_) => "replicas-on-its-host",
         Problem::ZoneRisk(problem) => placement::kind(problem),
         Problem::Down(_) => "down",
@@ -99,6 +100,7 @@ impl DiagnosisReport<'_> {
             | Problem::FailoverPending(ids)
             | Problem::FailoverDisabled(ids)
             | Problem::NoFailover(ids)
+            | Problem::NoSpareReplica(_, ids)
             | Problem::NoReplica(ids)
             | Problem::AddressChanged(ids)
             | Problem::Unreachable(ids) => self.nodes_with_slots(ids),
@@ -245,6 +247,12 @@ impl DiagnosisReport<'_> {
                 "{}: if {}{names} fails, its slots stay unavailable until you intervene.",
                 self.describe_nofailover(masters),
                 if is_one { "" } else { "one of " }
+            ),
+            Problem::NoSpareReplica(unit, _) => format!(
+                "{names} {has_or_have} no replica to spare: the loss of one {} can leave a shard with \
+                 fewer replicas than min-replicas-to-write ({}), so that its writes fail.",
+                placement::unit_name(*unit),
+                self.diagnosis.min_replicas()
             ),
             Problem::LostAddress(id) => self.describe_lost_address(*id, &affected_slots),
             Problem::UnownedSlots(_) => format!(

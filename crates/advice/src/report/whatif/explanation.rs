@@ -64,7 +64,7 @@ impl WhatifReport<'_> {
         let has_too_few_replicas = plan.masters.iter().any(|master| {
             let nodes = master.replicas.iter().chain([&master.node]);
             let running = nodes.filter(|node| !lost.contains(node)).count();
-            running <= plan.nodes[master.node.index()].config.min_replicas_to_write as usize
+            running <= plan.nodes[master.node.index()].config.required_replicas() as usize
         });
         let is_majority_unreachable = plan.masters.iter().any(|master| {
             !lost.contains(&master.node) && heal.unreachable_nodes.contains(&master.node)

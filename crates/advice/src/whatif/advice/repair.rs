@@ -145,9 +145,8 @@ impl Advisor<'_> {
             .roster
             .members()
             .filter(|&node| self.is_member(run, node) && run.nodes[node.index()].lacks_replicas);
-        let guarded = promoted
-            .iter()
-            .filter(|node| plan.nodes[node.index()].config.min_replicas_to_write > 0);
+        let guarded =
+            promoted.iter().filter(|node| plan.nodes[node.index()].config.required_replicas() > 0);
         blocked.chain(guarded.copied()).collect()
     }
 }
