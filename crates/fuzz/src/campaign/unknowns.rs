@@ -1,5 +1,5 @@
-//! Repeats the restarts of a search of failure domains at the ends of the facts that a capture does
-//! not show. Its other faults leave no server to load or to lose its files.
+//! Reruns the restart cases of `--survive` at each end of a capture's unknown facts. The other cases
+//! restart no server, so persistence and load times cannot affect them.
 
 use serde::{Deserialize, Serialize};
 

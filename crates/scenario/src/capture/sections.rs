@@ -130,7 +130,7 @@ fn range_of(lines: &[InputLine<'_>]) -> Option<Range<usize>> {
     Some(lines[0].start..last.start + last.text.len())
 }
 
-/// Counts the lines up to the next command. The commands in a script's string do not end it.
+/// Counts the lines up to the next shell command outside a multi-line TOML string.
 fn scenario_length(lines: &[InputLine<'_>]) -> usize {
     let mut is_in_string = false;
     for (index, line) in lines.iter().enumerate() {

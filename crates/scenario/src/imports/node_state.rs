@@ -51,7 +51,7 @@ pub(crate) fn pin_replicas(file: &mut ScenarioFile, cluster: &ListedCluster) {
     }
 }
 
-/// Returns true if INFO decides for every master.
+/// Sets `appendonly` from INFO. Returns true if that gives every master a value.
 fn write_aof(file: &mut ScenarioFile, cluster: &ListedCluster) -> bool {
     let observed = cluster.aof_of_each_node().into_iter();
     let values = observed.map(|has_aof| Some(if has_aof? { "yes" } else { "no" }));
