@@ -1,7 +1,7 @@
 //! Benchmarks `sim whatif` on one core: one fault with its advice, and `kill each host`.
 
-use sim_advice::trial::TrialRunner;
 use sim_advice::whatif::{TargetKind, WhatifQuestion};
+use sim_analysis::trial::TrialRunner;
 use sim_scenario::draft;
 
 /// The same allocator as the `sim` executable.
@@ -38,7 +38,12 @@ fn reboot_host() -> usize {
 #[divan::bench(sample_count = 5)]
 fn kill_each_host() -> usize {
     let question = question("kill each host");
-    on_one_core(|runner| question.predict_cases(&question.cases(TargetKind::Host), runner))
-        .unwrap()
-        .len()
+    on_one_core(|runner| {
+        question.predict_cases(
+            &question.cases(TargetKind::Host).expect("the settings are valid"),
+            runner,
+        )
+    })
+    .unwrap()
+    .len()
 }

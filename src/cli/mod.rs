@@ -64,6 +64,7 @@ pub use crate::cli::fuzz::panics::report_panicked_case;
 use crate::cli::args::{CliArgs, CliCommand};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::pipe::ClosablePipe;
+use sim_analysis::domains::DomainKind;
 use sim_scenario::escape::sanitised;
 
 /// Runs `sim` with the arguments of the current process.
@@ -120,7 +121,7 @@ fn parse(args: Vec<OsString>) -> Result<CliArgs, clap::Error> {
 fn detached_survive_value(args: &[OsString]) -> Option<&str> {
     let fuzz_args = args.iter().skip_while(|arg| *arg != "fuzz");
     let word = fuzz_args.skip_while(|arg| *arg != "--survive").nth(1)?.to_str()?;
-    let is_list = word.split(',').all(|kind| kind.parse::<sim_fuzz::PartitionUnit>().is_ok());
+    let is_list = word.split(',').all(|kind| kind.parse::<DomainKind>().is_ok());
     Some(word).filter(|word| is_list && !std::path::Path::new(word).exists())
 }
 

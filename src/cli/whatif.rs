@@ -20,8 +20,8 @@ use sim_advice::report::whatif::{
     CaseTable, NODE_TIMEOUT, RULES, VariedSettingTable, WhatifCaseResult, WhatifReport, csv,
     is_already_down, json, write_already_down, write_possible_outage,
 };
-use sim_advice::trial::TrialRunner;
 use sim_advice::whatif::{Prediction, TargetKind, WhatifQuestion, group_arguments, stalled_runs};
+use sim_analysis::trial::TrialRunner;
 use sim_core::Rule;
 use sim_runner::report::shell;
 use sim_scenario::step::is_kubectl_flag;
@@ -307,7 +307,7 @@ impl WhatifRun<'_> {
         out: &mut dyn io::Write,
         err: &mut dyn io::Write,
     ) -> CliResult {
-        let cases = self.question.cases(target_kind);
+        let cases = self.question.cases(target_kind).map_err(CliError::InvalidScenario)?;
         if cases.is_empty() {
             let message = format!("the cluster has no {} to test", target_kind.keyword());
             let hint = "define a zone with `--zone a=10.0.0.1,10.0.1.*`";

@@ -8,7 +8,7 @@
 use std::cmp::Reverse;
 use std::net::SocketAddr;
 
-use crate::trial;
+use sim_analysis::trial;
 use sim_core::{Seed, SharedSort, Span};
 use sim_engine::Fault;
 use sim_node::SyncFailure;
@@ -42,7 +42,7 @@ pub(crate) struct StartingNode {
 pub fn is_down_at_start(cluster: &ListedCluster, plan: Plan) -> Result<bool, Box<Rejected>> {
     let mut script = StartingState::of(cluster, None).begin_trial(plan);
     trial::mark_fault(&mut script);
-    trial::finish(&mut script, Span::secs(1));
+    script.push(Step::wait(Span::secs(1)));
     let (run, _) = trial::run(&script.finish()?, Seed(1));
     Ok(!run.started_healthy)
 }

@@ -4,7 +4,11 @@
 //! |---|---|
 //! | [`trace`] | records the commands, the faults and the nodes' decisions, and analyses them after the run |
 //! | [`sweep`] | measures a plan over many seeds |
-//! | [`placement`] | judges the loss of some nodes without a run |
+//! | [`trial`] | runs a fault on a cluster with data, and judges the outcome |
+//! | [`domains`] | lists the nodes, hosts and zones that can fail |
+//! | [`equivalence`] | decides which nodes are interchangeable |
+//! | [`placement`] | judges the loss of some nodes without a run, and finds the moves that make it harmless |
+//! | [`remedy`] | lists the changes that an operator can make, in the order in which they are tried |
 //! | [`unknowns`] | lists the ends of the facts that a capture does not show |
 //! | [`lesson`] | checks the goals of a lesson |
 //! | [`traffic`] | audits the commands of real clients |
@@ -35,11 +39,15 @@
 //! *Architecture invariant:* callers supply the input and write the output. This crate opens no
 //! socket, and its only file access reads the host's memory usage from `/proc` and `/sys`.
 
+pub mod domains;
+pub mod equivalence;
 pub mod lesson;
 pub mod placement;
+pub mod remedy;
 pub mod report;
 pub mod server_log;
 pub mod sweep;
 pub mod trace;
 pub mod traffic;
+pub mod trial;
 pub mod unknowns;

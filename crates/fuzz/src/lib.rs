@@ -67,8 +67,8 @@ pub use crate::causes::{
 };
 pub use crate::exhaustive::bounds::{DurationGrid, InvalidBound, TimeoutMultiple};
 pub use crate::exhaustive::{
-    InvalidSearch, PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit,
-    ScheduleSpace, SearchBounds, SurvivalOptions,
+    InvalidSearch, PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, ScheduleSpace,
+    SearchBounds, SurvivalOptions,
 };
 pub use crate::faults::kind::{FaultKind, FaultKindSet};
 pub use crate::generate::embed_files;

@@ -37,7 +37,7 @@ pub use crate::failed_step::{FailedStep, FailedStepStats, StepFailureCause};
 pub use crate::finished::Finished;
 pub use crate::halt::{Halt, RunResult};
 pub use crate::open_run::OpenRun;
-pub use crate::options::{LiveLogs, Options, Pacer, Reseed, Sampler};
+pub use crate::options::{LiveLogs, Options, Pacer, Reseed, Sampler, ScriptStatus};
 pub use crate::record::{
     Channel, CliStart, Ending, Job, LogLine, PodChange, PodEvent, Record, RecordEvent, Silence,
     Sink, SinkHooks, StepDuration, StepProgress, Summary, WorkloadOutcome,

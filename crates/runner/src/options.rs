@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use sim_core::{Seed, Span, Time};
-use sim_engine::{NodeNo, Simulation};
+use sim_engine::{NodeNo, Simulation, World};
 
 /// Options for running a plan.
 #[derive(Debug, Clone, Default)]
@@ -95,7 +95,17 @@ pub trait Sampler {
     /// Returns the longest interval between two samples, unless no event occurs in it.
     fn interval(&self) -> Span;
 
-    /// Takes a sample. `is_idle` is true if no delayed step or temporary fault is pending.
-    /// Returning `Break` ends the run with [`Ending::Unheard`](crate::Ending::Unheard).
-    fn sample(&mut self, simulation: &mut Simulation, is_idle: bool) -> ControlFlow<()>;
+    /// Takes a sample. Returning `Break` ends the run with [`Ending::Unheard`](crate::Ending::Unheard).
+    fn sample(&mut self, simulation: &mut Simulation, script: &dyn ScriptStatus)
+    -> ControlFlow<()>;
+}
+
+/// The state of the script during a sample.
+pub trait ScriptStatus {
+    /// Returns true if no delayed step or temporary fault is pending.
+    fn is_idle(&self) -> bool;
+
+    /// Returns the end of the quiet period that `wait until cluster settles` requires after a change
+    /// at `since`. By then, every timer that may be running in `world` has expired.
+    fn quiet_period_end(&self, world: &World, since: Time) -> Time;
 }

@@ -49,7 +49,7 @@ pub fn approx_duration(span: Span) -> String {
         ..MILLISECOND => "0 s".to_owned(),
         us if us < 95 * MILLISECOND => format!("{} ms", us / MILLISECOND),
         us if us < 10 * SECOND => format!("{} s", trim_zeros(&rounded_seconds(span, 1))),
-        us if us < 2 * MINUTE => format!("{} s", whole(SECOND)),
+        us if us < 165 * SECOND => format!("{} s", whole(SECOND)),
         us if us < 2 * HOUR => format!("{} min", whole(MINUTE)),
         us if us < 2 * DAY => format!("{} h", whole(HOUR)),
         _ => format!("{} days", whole(DAY)),

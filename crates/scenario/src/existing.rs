@@ -76,6 +76,25 @@ fn add_scenario(
     Ok(StatedCluster { file: without_nodes(file, &plan), has_nodes: true, placement })
 }
 
+/// Returns `file` with a listing of its members, after `edit` has changed that listing and the other keys.
+/// Returns `None` if the settings are invalid.
+pub fn edit_members(
+    file: &ScenarioFile,
+    edit: impl FnOnce(&mut ListedCluster, &mut ScenarioFile),
+) -> Option<ScenarioFile> {
+    let plan = crate::load_settings(without_script(file.clone())).ok()?;
+    let mut cluster = match &file.cluster.as_ref()?.value.nodes {
+        Some(nodes) => listing::read(&nodes.value).ok()?,
+        None => listed_members(&plan),
+    };
+    Placement::apply(&placement(&plan, file), &mut cluster);
+
+    let mut edited = without_nodes(file.clone(), &plan);
+    edit(&mut cluster, &mut edited);
+    edited.cluster.get_or_insert_default().value.nodes = Some(Located::new(cluster.to_string()));
+    Some(edited)
+}
+
 /// Keeps the keys that describe the cluster and its environment.
 fn without_script(file: ScenarioFile) -> ScenarioFile {
     let ScenarioFile { redis_conf, config, data, network, disk, host, cluster, node, .. } = file;

@@ -54,8 +54,8 @@ mod warning;
 pub mod words;
 
 pub use crate::existing::{
-    ExistingCluster, embed_nodes, load_with_settings, non_default_directives, read_capture,
-    with_node_state,
+    ExistingCluster, edit_members, embed_nodes, load_with_settings, non_default_directives,
+    read_capture, with_node_state,
 };
 pub use crate::explicit_waits::with_explicit_waits;
 pub use crate::facts::{Facts, Provenance};

@@ -7,10 +7,9 @@ use clap::{ArgMatches, Subcommand, ValueEnum};
 use crate::cli::args::scenario_path;
 use crate::cli::args::{CaptureArgs, JobsArgs, format_of_file};
 use crate::cli::servers::ServerArgs;
+use sim_analysis::domains::DomainKind;
 use sim_analysis::sweep::Seeds;
-use sim_fuzz::{
-    FailOn, PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit,
-};
+use sim_fuzz::{FailOn, PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape};
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SweepArgs {
@@ -260,7 +259,7 @@ pub(in crate::cli) enum ComparisonStage {
 /// A value of `--survive`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::cli) enum SurvivalKind {
-    Domain(PartitionUnit),
+    Domain(DomainKind),
     Script,
 }
 
@@ -329,7 +328,7 @@ pub(in crate::cli) struct ExhaustiveArgs {
 
     /// Partition the cluster between `nodes`, `hosts` or `zones` [default: nodes].
     #[arg(long, value_name = "UNITS", requires = "exhaustive")]
-    pub(in crate::cli) between: Option<PartitionUnit>,
+    pub(in crate::cli) between: Option<DomainKind>,
 
     /// The number of seeds per schedule [default: 3 for a single fault, otherwise 1; 2 for
     /// `--survive` on more than 12 nodes].

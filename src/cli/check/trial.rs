@@ -9,7 +9,7 @@ use crate::cli::error::ExitStatus;
 use sim_core::{Ids, Span, Time};
 use sim_engine::{Observer, Simulation, Subscription, WorldRecord};
 use sim_runner::warnings::{self, CollectOptions, RunDiagnostics};
-use sim_runner::{Ending, Finished, Options, Record, Sampler, Sink};
+use sim_runner::{Ending, Finished, Options, Record, Sampler, ScriptStatus, Sink};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 
@@ -105,7 +105,7 @@ impl Sampler for &WorkBudget {
         Span::millis(100)
     }
 
-    fn sample(&mut self, simulation: &mut Simulation, _is_idle: bool) -> ControlFlow<()> {
+    fn sample(&mut self, simulation: &mut Simulation, _: &dyn ScriptStatus) -> ControlFlow<()> {
         let stats = simulation.world.stats();
         let gossip = stats.gossip_entries / GOSSIP_ENTRIES_PER_EVENT;
         self.cluster_work.set(stats.events + gossip + stats.commands * EVENTS_PER_COMMAND);

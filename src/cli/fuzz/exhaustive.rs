@@ -10,10 +10,11 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::status;
 use crate::cli::jobs;
 use crate::cli::progress::Progress;
+use sim_analysis::domains::DomainKind;
 use sim_core::Span;
 use sim_fuzz::driver::CampaignRun;
 use sim_fuzz::trial::PhaseProgress;
-use sim_fuzz::{Campaign, InvalidSearch, PartitionUnit, SearchBounds, SurvivalOptions};
+use sim_fuzz::{Campaign, InvalidSearch, SearchBounds, SurvivalOptions};
 use sim_scenario::durations::approx_duration;
 use sim_scenario::units::plural;
 
@@ -46,7 +47,7 @@ fn with_survival_search(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<
         }
     }
     if options.units.is_empty() {
-        options.units = [PartitionUnit::Node, PartitionUnit::Host, PartitionUnit::Zone].into();
+        options.units = [DomainKind::Node, DomainKind::Host, DomainKind::Zone].into();
     }
     options.shapes.extend(&args.shapes);
     options.runs = args.runs;

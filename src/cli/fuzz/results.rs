@@ -57,6 +57,7 @@ pub(super) fn publish(
         verdict,
         context: &context,
         replays,
+        searched: Some(campaign),
         campaign: replayable_campaign(campaign, state),
         counterexample: promise_report
             .counterexample
@@ -220,6 +221,7 @@ fn stored_page(
         verdict: state.verdict(campaign, super::fail_on(None::<FailOn>, campaign)),
         context: &ReportContext { replay, ..context(campaign, &state) },
         replays: &replays,
+        searched: Some(campaign),
         campaign: replayable_campaign(campaign, &state),
         counterexample: None,
         remedy: None,

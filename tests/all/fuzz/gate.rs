@@ -246,7 +246,7 @@ fn a_zone_can_be_lost_permanently() {
         &format!("{sound}\nnode = [{{ port = 7004, member = true, zone = 'b' }}]"),
     );
     gate(&project, search)
-        .assert(1, &["kill 7001 7004", "has every copy of slots 5461-10922", "0 new"]);
+        .assert(1, &["kill 7001 7004", "neither does its only replica, 7004", "0 new"]);
 }
 
 #[test]
@@ -259,6 +259,10 @@ fn a_replica_that_may_not_fail_over_is_explained_and_remedied() {
     project.write("p.toml", "faults = ['kill-for-good']\nsteps = 1\ndomain-faults = 0");
     gate(&project, "--profile p.toml --seeds 0..29").assert(
         1,
-        &["ends in an outage", "5461", "Remedy: `cluster-replica-no-failover no` on every node"],
+        &[
+            "ends in an outage",
+            "7004 is configured not to fail over",
+            "Remedy: `cluster-replica-no-failover no` on every node",
+        ],
     );
 }

@@ -1,11 +1,12 @@
 //! Tests that an interruption is reported in every phase of a search, and is not stored as a result.
 
+use sim_analysis::domains::DomainKind;
 use sim_fuzz::driver::directory::CampaignDir;
 use sim_fuzz::driver::{
     ActivityGuard, CampaignActivity, CampaignObserver, CampaignRun, CampaignState, Limits,
     SeedShard, UnfinishedWork,
 };
-use sim_fuzz::{BaseScenario, Campaign, PartitionUnit, Profile, SurvivalOptions};
+use sim_fuzz::{BaseScenario, Campaign, Profile, SurvivalOptions};
 use sim_runner::cancellation::CancellationToken;
 
 use crate::support::project::Project;
@@ -100,7 +101,7 @@ fn a_remedy_is_left_unfinished_also_after_the_first_counterexample() {
 fn interrupted_faults_during_the_script_are_not_blamed_on_the_time() {
     let project = Project::with(&[]);
     let mut options = SurvivalOptions::default();
-    options.units.extend([PartitionUnit::Node]);
+    options.units.extend([DomainKind::Node]);
     options.runs = Some(1);
     let script = "script.auto-wait = true\nscript.steps = ['restart 7003']";
     let campaign = campaign_of(script).with_survival_search(&options).unwrap();

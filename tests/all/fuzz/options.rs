@@ -83,7 +83,10 @@ fn a_listing_is_fuzzed_and_its_finding_replays() {
     let project = project();
     let search = format!("fuzz nodes.txt --survive=node --runs 1 {SHORT_TIMEOUT}");
     let finished = project.sim(&search);
-    finished.assert(1, &["a listing has no settings", "has no replica"]);
+    finished.assert(
+        1,
+        &["a listing has no settings", "No replica: 7000", "Remedy: a new replica of 7000"],
+    );
 
     let mut words = finished.stdout.split_whitespace().skip_while(|&word| word != "--show");
     let id = words.find(|word| word.starts_with("0-")).unwrap();

@@ -203,7 +203,8 @@ fn host_maintenance_is_exposed_only_while_it_lasts() {
 fn a_reboot_is_an_operation() {
     let project = project("reboot_hosts");
     let finished = search(&project, "=script");
-    finished.assert(1, &["FAILED: after the script", "Host h2 has 2 of the 3 masters"]);
+    finished
+        .assert(1, &["FAILED: after the script", "loss of host h2", "reaches only 1 of 3 masters"]);
     assert_replays_fail(&project, &finished);
 }
 
@@ -244,7 +245,7 @@ fn an_outage_that_breaks_a_promise_is_not_called_uncovered() {
 #[test]
 #[ignore = "slow"]
 fn a_session_stays_open_during_an_automatic_wait() {
-    search(&project("session_loses_auth"), "").assert(1, &["Node 7000 has no replica"]);
+    search(&project("session_loses_auth"), "").assert(1, &["No replica: 7000"]);
     search(&project("session_output_refused"), "").assert(0, &["as written ok 12 seeds"]);
 }
 

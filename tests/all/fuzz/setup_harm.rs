@@ -83,7 +83,7 @@ fn the_placement_explains_the_outage_that_breaks_the_promise() {
         let stdout = project.sim(SEARCH).stdout;
         let id = stdout.split_whitespace().skip_while(|&word| word != "--show").nth(1).unwrap();
         let replay = project.sim(&format!("{SEARCH} --show {id}"));
-        replay.assert(0, &["kill 7000", "Node 7000 has no replica"]).assert_lacks("Node 7002");
+        replay.assert(0, &["kill 7000", "No replica: 7000"]).assert_lacks("No replica: 7002");
     }
 }
 

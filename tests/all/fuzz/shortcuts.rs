@@ -1,8 +1,9 @@
 //! The shortcuts of `--survive` change neither the verdict on a procedure nor its windows.
 
 use serde_json::{Value, json};
+use sim_analysis::domains::DomainKind;
 use sim_fuzz::driver::{CampaignRun, CampaignState, Limits, NullObserver, SeedShard};
-use sim_fuzz::{BaseScenario, Campaign, FailOn, PartitionUnit, Profile, SurvivalOptions};
+use sim_fuzz::{BaseScenario, Campaign, FailOn, Profile, SurvivalOptions};
 
 use crate::support::procedures;
 use crate::support::size::extended;
@@ -10,7 +11,7 @@ use crate::support::size::extended;
 /// Returns the verdict, the domains whose loss is fatal, and the windows.
 fn results(scenario: &str, profile: Profile) -> Value {
     let file = sim_scenario::parse("a.toml", scenario.as_bytes(), &[]).unwrap();
-    let units = [PartitionUnit::Node, PartitionUnit::Zone].into();
+    let units = [DomainKind::Node, DomainKind::Zone].into();
     let options = SurvivalOptions { units, runs: Some(1), ..SurvivalOptions::default() };
     let campaign = Campaign { profile, base: Some(BaseScenario::of(file).unwrap()) };
     let campaign = campaign.with_survival_search(&options).unwrap();

@@ -76,7 +76,10 @@ fn every_shard_has_a_write_before_the_fault() {
     for settings in ["workload.shop.rate=1", "network.latency=40ms"] {
         let finished =
             project.sim(&format!("fuzz a.toml --survive=host --runs 1 --set {settings}"));
-        unwrapped(finished).assert(1, &["Host h3 has every copy"]);
+        unwrapped(finished).assert(
+            1,
+            &["loss of host h3", "neither does its only replica", "moving the replica 7028"],
+        );
     }
 
     let few_keys = "fuzz a.toml --survive=host --runs 1 --set workload.shop.keys=1";
@@ -129,14 +132,14 @@ fn a_lost_majority_is_not_blamed_on_a_bug() {
     let project = project("masters_gather");
     let search =
         "fuzz a.toml --exhaustive 2 --between hosts --shapes two-way --gaps 5T --durations 10T";
-    let reason = "After an earlier failover, host h2 has 2 of the 3 masters";
+    let reason = "7005 cannot replace 7002: it reaches only 1 of 3 masters";
     for form in ["", "--full"] {
         unwrapped(project.sim(&format!("{search} {form}")))
             .assert(1, &[reason, "1 not attributed to a bug"])
             .assert_lacks("Resembles");
     }
     unwrapped(project.sim("fuzz a.toml --profile partitions"))
-        .assert(1, &["has every copy of"])
+        .assert(1, &["7004 cannot replace 7001: it reaches only 0 of 3 masters"])
         .assert_lacks("Resembles");
 }
 

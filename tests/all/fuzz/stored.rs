@@ -491,6 +491,15 @@ fn every_test_case_in_a_report_is_shown_from_its_stored_text() {
 }
 
 #[test]
+fn a_stored_search_of_a_cluster_keeps_its_counts_of_harm() {
+    let project = project_with(&["format14"]);
+    let stored = project.read("format14/report.txt");
+    let table = Vec::from_iter(stored.lines().skip(3).take(4));
+    assert!(table[1].ends_with("median 76, worst 76"), "{stored}");
+    project.sim("fuzz merge format14").assert(1, &[LABEL, &table.join("\n")]);
+}
+
+#[test]
 #[ignore = "slow"]
 fn a_campaign_with_a_password_reports_replays_and_resumes_without_it() {
     let project = project_with(&["format14"]);

@@ -55,7 +55,9 @@ fn without_a_promise_the_cluster_must_recover() {
         &["expect cluster is ok"],
         &["kill 7000", "wait 5s"],
     ] {
-        project("masters = 3", script).sim("fuzz a.toml --survive").assert(1, &["has no replica"]);
+        project("masters = 3", script)
+            .sim("fuzz a.toml --survive")
+            .assert(1, &["No replica: 7000"]);
     }
 }
 
@@ -68,7 +70,7 @@ fn data_survives_if_a_copy_does() {
     finished.assert(0, &["However, not all slots are served again", "partitions"]);
 
     let no_replicas = project("masters = 3", &[NO_LOSS]);
-    no_replicas.sim("fuzz a.toml --survive").assert(1, &["only copy"]);
+    no_replicas.sim("fuzz a.toml --survive").assert(1, &["No replica: 7000"]);
     no_replicas.sim(RANDOM_KILLS).assert(1, &["confirmed write"]);
 }
 
@@ -82,7 +84,7 @@ fn shards_merge_into_the_same_report() {
     let whole = project.sim("fuzz a.toml --survive --out whole --junit a.xml");
     let merged = project.sim("fuzz merge part0 part1 --out merged");
     assert_eq!(merged.assert(1, &[]).stdout.replace("merged", "whole"), whole.stdout);
-    assert!(project.read("a.xml").contains("1 of the 2 masters"));
+    assert!(project.read("a.xml").contains("only 1 of 2 masters"));
 }
 
 #[test]

@@ -91,9 +91,9 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     (
         "crates/analysis/src",
         &[
-            &["placement", "server_log", "trace"],
-            &["sweep", "traffic", "unknowns"],
-            &["lesson"],
+            &["domains", "equivalence", "server_log", "trace"],
+            &["placement", "sweep", "traffic", "unknowns"],
+            &["lesson", "remedy", "trial"],
             &["report"],
         ],
     ),
@@ -121,13 +121,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ),
     (
         "crates/advice/src",
-        &[
-            &["settings"],
-            &["trial"],
-            &["remedy", "start"],
-            &["whatif", "diagnosis", "incident"],
-            &["report"],
-        ],
+        &[&["settings"], &["remedy", "start"], &["whatif", "diagnosis", "incident"], &["report"]],
     ),
     (
         "src",

@@ -250,23 +250,23 @@ fn whatif_handles_the_loss_of_a_master_without_replicas() {
 fn whatif_says_whether_service_returns_before_a_partition_heals() {
     const NEEDS_HEAL: &str = "recovers only once the partition heals";
     let cases: [(Layout, &str, &[&str]); 10] = [
-        (Layout::new(3, 0), "drop 100% 7000 <-> rest for 60s", &[NEEDS_HEAL, "has no replica"]),
+        (Layout::new(3, 0), "drop 100% 7000 <-> rest for 60s", &[NEEDS_HEAL, "No replica: "]),
         (Layout::new(3, 1), "drop 100% 7000 <-> rest for 60s", &["recovers on its own"]),
         (Layout::new(3, 1), "isolate 7000", &["recovers on its own"]),
-        (Layout::new(3, 0), "isolate 7000", &[NEEDS_HEAL, "has no replica on the majority side"]),
+        (Layout::new(3, 0), "isolate 7000", &[NEEDS_HEAL, "no replica is up to replace it"]),
         (
             Layout::new(3, 0),
             "isolate each master",
             &["loss of 0 of 3", "until the partition heals"],
         ),
         (Layout::new(3, 1), "isolate each master", &["survives the loss of any one master"]),
-        (Layout::new(2, 1), "isolate 7000", &[NEEDS_HEAL, "more than 1 of the 2 masters"]),
+        (Layout::new(2, 1), "isolate 7000", &[NEEDS_HEAL, "only 1 of 2 masters"]),
         (
             Layout::new(3, 1),
             "isolate 7000 --set config.min-replicas-to-write=1",
-            &[NEEDS_HEAL, "fewer replicas there than min-replicas-to-write"],
+            &[NEEDS_HEAL, "Too few replicas: ", "min-replicas-to-write"],
         ),
-        (Layout::new(3, 1), "cut clients <-> 7000", &[NEEDS_HEAL, "The clients are cut off"]),
+        (Layout::new(3, 1), "cut clients <-> 7000", &[NEEDS_HEAL, "Clients cut off: "]),
         (
             Layout::new(3, 1),
             "partition 7000 | rest clients for 5s",
@@ -284,20 +284,22 @@ fn whatif_says_whether_service_returns_before_a_partition_heals() {
 /// A master that is cut off sends no redirect, so its clients stay with it after the failover.
 #[test]
 #[ignore = "slow"]
-fn whatif_says_when_an_outage_is_only_that_of_clients_that_stay() {
+fn whatif_says_when_clients_that_stay_have_another_outage() {
     let cases = [
         (1, "isolate 7000 for 2m", true),
         (1, "kill 7000", false),
         (1, "cut rest -> 7000 for 2m", true),
         (1, "delay 7000 <-> rest 40s for 2m", true),
-        (0, "isolate 7000 for 2m", false),
+        // This master serves its own clients until it notices the partition.
+        (0, "isolate 7000 for 2m", true),
+        (0, "pause 7000 for 2m", false),
     ];
-    for (replicas, fault, helps_to_switch) in sample(1, cases) {
+    for (replicas, fault, differs) in sample(1, cases) {
         let project = Project::with(&[("nodes.txt", &Layout::new(3, replicas).listing())]);
         let mut command = project.command("whatif nodes.txt --runs 1 --rate 5");
         let output = unwrapped(Finished::of(command.arg(fault))).stdout;
-        let is_qualified = output.contains("That is for clients that stay with the old master.");
-        assert_eq!(is_qualified, helps_to_switch, "{fault}, {replicas} replicas: {output}");
+        let is_qualified = output.contains("That is on the majority side.");
+        assert_eq!(is_qualified, differs, "{fault}, {replicas} replicas: {output}");
     }
 }
 

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use std::ops::ControlFlow;
 
 use rayon::prelude::*;
-use sim_advice::trial::TrialRunner;
 use sim_advice::whatif::WhatifQuestion;
+use sim_analysis::trial::{Client, TrialRunner};
 use sim_core::{RngPurpose, Seed, SmallRngStream, Span, Time};
 use sim_engine::ClientOutage;
 use sim_runner::{Options, Record, RecordEvent, Sink};
@@ -25,14 +25,14 @@ const CLIENT_LAG: std::ops::Range<i64> = -1_000..1_200;
 const CATCH_UP: Span = Span::millis(10);
 
 /// A random cluster of three to five masters on three hosts. Most masters have a replica.
-struct RandomCluster {
-    listing: String,
+pub(super) struct RandomCluster {
+    pub(super) listing: String,
     /// The first and the last slot of each master.
     shards: Vec<(u16, u16)>,
-    addresses: Vec<String>,
+    pub(super) addresses: Vec<String>,
 }
 
-fn random_cluster(rng: &mut SmallRngStream) -> RandomCluster {
+pub(super) fn random_cluster(rng: &mut SmallRngStream) -> RandomCluster {
     let masters = 3 + rng.below(3);
     let mut cluster =
         RandomCluster { listing: String::new(), shards: Vec::new(), addresses: Vec::new() };
@@ -57,7 +57,7 @@ fn random_cluster(rng: &mut SmallRngStream) -> RandomCluster {
 }
 
 /// Generates a random fault on a node or host. Most faults are temporary.
-fn fault(cluster: &RandomCluster, rng: &mut SmallRngStream) -> String {
+pub(super) fn fault(cluster: &RandomCluster, rng: &mut SmallRngStream) -> String {
     let one_of = |rng: &mut SmallRngStream, words: &[&str]| {
         words[rng.below(words.len() as u32) as usize].to_owned()
     };
@@ -163,16 +163,18 @@ fn compare(cluster: &RandomCluster, fault: &str) {
         let (first, last) = slots.runs().next().expect("slots");
         assert!(cluster.shards.contains(&(first.number(), last.number())));
         let (lasted, is_over) = observed.outage(first.number());
-        assert_eq!(answer.trial.always_serves(&[shard]), is_over, "slot {first}: {shown}");
+        assert_eq!(
+            answer.trial.results()[0].shards[shard].staying.is_served,
+            is_over,
+            "slot {first}: {shown}"
+        );
         // Only compare durations if the outage ended. Otherwise, the duration depends on the length
         // of the run.
         if is_over {
             // The clients time out on a paused master, and do not return to it if it was replaced.
-            let predicted = if fault.starts_with("pause") {
-                answer.trial.results()[0].shards[shard].details.for_switching_client
-            } else {
-                answer.trial.outage(&[shard]).worst()
-            };
+            let client =
+                if fault.starts_with("pause") { Client::Switching } else { Client::Staying };
+            let predicted = answer.trial.outage_of(client, &[shard]).worst();
             let late = lasted.as_millis() as i64 - predicted.as_millis() as i64;
             let is_close = CLIENT_LAG.contains(&late);
             assert!(is_close, "slot {first}: {predicted:?}, {:?}: {shown}", observed.outages);

@@ -314,7 +314,7 @@ fn the_seed_decides_the_order_of_a_workers_evictions() {
     let project = Project::with(&[("nodes.txt", DRAIN_ORDER)]);
     let args = format!("whatif nodes.txt '{drain}' --runs 6 --set data.load-speed=100mb");
     let report = output(&project, &args).replace('\n', " ");
-    assert!(report.contains("up to 2 min. At worst, all slots are unavailable"), "{report}");
+    assert!(report.contains("up to 144 s. At worst, all slots are unavailable"), "{report}");
 
     // Pods that the step names one by one keep their order.
     let first_evicted = |targets: &str, seed: u32| {

@@ -193,7 +193,7 @@ fn delays_per_key_neither_stop_the_warm_up_nor_count_as_instant() {
 #[ignore = "slow"]
 fn a_resync_that_loops_ends_the_trial_and_names_the_limit() {
     let restart = "restart 10.5.0.4:6379 --set data.size=2gb --set data.writes";
-    let present = ["never syncs again", "hard limit of 256 MB in client-output-buffer-limit"];
+    let present = ["never syncs again", "hard limit of 256mb (client-output-buffer-limit)"];
     assert_has(&report(LARGE_MASTER, &format!("{restart}=20mb")), &present, &[]);
     assert_has(&report(LARGE_MASTER, &format!("{restart}=1mb")), &["Risk"], &["never"]);
 }

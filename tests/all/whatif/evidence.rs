@@ -5,8 +5,8 @@ use sim_advice::diagnosis::Diagnosis;
 use sim_advice::report::diagnosis::DiagnosisReport;
 use sim_advice::report::diagnosis::concerns::write_unsimulated;
 use sim_advice::report::whatif::{WhatifCaseResult, json};
-use sim_advice::trial::{self, TrialRunner};
-use sim_advice::whatif::{Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind};
+use sim_advice::whatif::{Advice, FaultOutcome, Prediction, TargetKind};
+use sim_analysis::trial::{self, TrialRunner};
 use sim_core::Seed;
 use sim_scenario::{Directive, Directives};
 
@@ -108,9 +108,8 @@ fn any_evidence_of_an_old_copy_prevents_the_failover() {
         with_info(&[(MASTER, "# Keyspace\ndb0:keys=9"), (REPLICA, "# Keyspace")]),
     ] {
         let (prediction, text) = predict(&listing, KILL_MASTER);
-        let is_stuck =
-            matches!(prediction.verdict, FaultOutcome::Stuck(NoRecoveryReason::NotPromoted(_)));
-        assert!(is_stuck && !text.contains("cluster failover"), "{listing}{text}");
+        assert_eq!(super::stuck_for(&prediction), ["data too old"], "{listing}{text}");
+        assert!(!text.contains("cluster failover"), "{listing}{text}");
     }
 }
 
@@ -126,10 +125,7 @@ fn replica_at_an_unlisted_address_leaves_the_link_unknown() {
 #[ignore = "slow"]
 fn takeover_is_not_advised_if_it_lets_a_stale_replica_win() {
     let (prediction, text) = predict(&with_info(&[(REPLICA, &link_down(1, 9))]), KILL_TWO_MASTERS);
-    assert!(
-        matches!(prediction.verdict, FaultOutcome::Stuck(NoRecoveryReason::NoMajority { .. })),
-        "{text}"
-    );
+    assert_eq!(super::stuck_for(&prediction), ["no majority"], "{text}");
     assert!(!text.contains("cluster failover"), "{text}");
 }
 
@@ -186,7 +182,8 @@ fn writes_lost_despite_aof_are_not_blamed_on_a_snapshot() {
 fn aof_is_advised_if_info_shows_that_it_is_off() {
     let listing = with_info(&[(MASTER, "aof_enabled:0")]);
     let (prediction, text) = report(&ask(&listing, &["kill 10.1.0.11:6379 for 1s"], &[]));
-    std::assert_matches!(prediction.advice.last(), Some(Advice::AppendOnly { .. }), "{text}");
+    std::assert_matches!(prediction.advice.last(), Some(Advice::Reconfigure { .. }), "{text}");
+    assert_contains(&text, &["`appendonly yes`"]);
 }
 
 #[test]
@@ -196,7 +193,7 @@ fn shards_in_different_states_do_not_share_their_runs() {
         [(MASTER, "aof_enabled:1"), ("10.1.1.12", "aof_enabled:0"), ("10.1.2.13", "aof_enabled:0")];
     for replies in sample(1, [&[(REPLICA, "master_link_status:down")][..], &aof]) {
         let question = ask(&with_info(replies), &["kill each master"], &[SHORT_TIMEOUT]);
-        let cases = question.cases(TargetKind::Master);
+        let cases = question.cases(TargetKind::Master).unwrap();
         let predictions = question
             .predict_cases(&cases, &TrialRunner { pool: &pool(), on_run_done: &|| () })
             .unwrap();

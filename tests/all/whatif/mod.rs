@@ -5,19 +5,19 @@ mod captures;
 mod charts;
 mod data;
 mod evidence;
+mod laws;
 mod outage;
 mod partitions;
 mod planned;
 mod pods;
+mod reasons;
 mod state;
 mod unknowns;
 
 use sim_advice::report::whatif::WhatifReport;
-use sim_advice::trial::TrialRunner;
-use sim_advice::whatif::{
-    Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, WhatifQuestion,
-};
+use sim_advice::whatif::{Advice, FaultOutcome, Prediction, TargetKind, WhatifQuestion};
 use sim_analysis::sweep::{Measure, Sweep};
+use sim_analysis::trial::TrialRunner;
 use sim_core::{Seed, Span};
 use sim_scenario::draft;
 
@@ -48,6 +48,12 @@ fn answer(question: &WhatifQuestion<'_>) -> Prediction {
     let prediction = prediction.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     assert!(prediction.trial.failure().is_none(), "{:?}", prediction.trial.failure());
     prediction
+}
+
+/// Returns the names of the reasons why no run recovers.
+fn stuck_for(prediction: &Prediction) -> Vec<&'static str> {
+    assert_eq!(prediction.verdict, FaultOutcome::Stuck);
+    prediction.reasons().iter().map(|reason| reason.kind.name()).collect()
 }
 
 /// Returns the steps that an operator would run for each piece of recovery advice.
@@ -107,10 +113,7 @@ fn advice_works_with_many_seeds() {
 #[ignore = "slow"]
 fn losing_half_of_the_masters_loses_the_quorum() {
     let prediction = answer(&question("kill host 10.0.0.3", 3));
-    assert_eq!(
-        prediction.verdict,
-        FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running: 3, total: 6 })
-    );
+    assert_eq!(stuck_for(&prediction), ["no majority"]);
     let [
         Advice::TakeOver { replicas, lost, .. },
         Advice::AvoidRestart { lost: harm, is_safe_with_aof },
@@ -136,9 +139,7 @@ fn losing_half_of_the_masters_loses_the_quorum() {
 #[ignore = "slow"]
 fn losing_a_whole_shard_loses_its_slots() {
     let prediction = answer(&question("kill host 10.0.0.4", 3));
-    assert!(
-        matches!(&prediction.verdict, FaultOutcome::Stuck(NoRecoveryReason::NoEligibleReplica(masters)) if masters.len() == 1)
-    );
+    assert_eq!(stuck_for(&prediction), ["no replica"]);
     let advice = prediction.advice.as_slice();
     assert!(
         matches!(
@@ -202,8 +203,7 @@ fn a_fault_is_judged_after_it_is_over() {
 fn killing_all_nodes_does_not_recover() {
     for fault in ["kill all", "stop all", "power-off all"] {
         let prediction = of_listing(THREE_HOSTS, fault, 3);
-        let expected = FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running: 0, total: 3 });
-        assert_eq!(prediction.verdict, expected, "{fault}");
+        assert_eq!(stuck_for(&prediction), ["no replica"; 3], "{fault}");
     }
 }
 
@@ -225,10 +225,7 @@ fn masters_without_slots_are_advised_to_get_some() {
         3333333333333333333333333333333333333333 10.0.0.3:6379@16379 master - 0 0 3 connected\n\
         4444444444444444444444444444444444444444 10.0.0.4:6379@16379 master - 0 0 4 connected\n";
     let prediction = of_listing(listing, "kill 10.0.0.1:6379", 2);
-    assert_eq!(
-        prediction.verdict,
-        FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running: 0, total: 1 })
-    );
+    assert_eq!(stuck_for(&prediction), ["no majority"]);
     let has = |wanted: fn(&Advice) -> bool| prediction.advice.iter().any(wanted);
     assert!(has(|advice| matches!(advice, Advice::SpreadSlots(_))), "{:?}", prediction.advice);
     assert!(!has(|advice| matches!(advice, Advice::MoveMasters(_))), "{:?}", prediction.advice);
@@ -249,18 +246,20 @@ fn minority_partition_loses_writes() {
     let prediction = answer(&question("partition host 10.0.0.5 | rest", 3));
     assert_eq!(prediction.verdict, FaultOutcome::Recovers);
     assert!(prediction.trial.lost_writes().median() > 100, "{:?}", prediction.trial.lost_writes());
-    assert!(
-        matches!(prediction.advice.as_slice(), [Advice::MinReplicas { .. }]),
-        "{:?}",
-        prediction.advice
-    );
+    let [Advice::Reconfigure { remedy: setting, .. }, Advice::Reconfigure { remedy: wait, lost }] =
+        &prediction.advice[..]
+    else {
+        panic!("{:?}", prediction.advice);
+    };
+    assert!(setting.to_string().starts_with("`min-replicas-to-write 1`"), "{setting}");
+    assert_eq!((&*wait.to_string(), lost.worst()), ("`WAIT 1` after each write", 0));
 }
 
 #[test]
 fn each_host_expands_to_every_host() {
     let question = question("kill each host", 1);
     assert_eq!(question.target_kind(), Some(TargetKind::Host));
-    let cases = question.cases(TargetKind::Host);
+    let cases = question.cases(TargetKind::Host).unwrap();
     assert_eq!((cases.len(), cases[5].faults[0].as_str()), (6, "kill host 10.0.0.6"));
 }
 
@@ -310,7 +309,7 @@ fn hostnames_from_the_listing_are_kept() {
     let text = render(&question, &prediction);
     assert!(text.contains("redis-cli -h cache-") && !text.contains("198.18."), "{text}");
     question.faults = vec!["kill each host".to_owned()];
-    let cases = question.cases(question.target_kind().unwrap());
+    let cases = question.cases(question.target_kind().unwrap()).unwrap();
     let names: Vec<&str> = cases.iter().map(|case| case.name.as_str()).collect();
     assert_eq!(names, ["cache-1", "cache-2", "cache-3"]);
     assert_eq!(cases[0].faults, ["kill host cache-1"]);
@@ -348,7 +347,7 @@ fn a_mitigation_that_cannot_be_tested_is_an_error() {
     let mut question = question("kill host 10.0.0.5", 1);
     assert!(answer(&question).untested.is_empty());
     // This limit leaves enough time to simulate the fault, but not to test a mitigation.
-    question.overrides = vec!["limit=130s".to_owned()];
+    question.overrides = vec!["limit=30s".to_owned()];
     let untested = answer(&question).untested;
     assert!(untested[0].diagnostics[0].message.contains("time limit"), "{untested:?}");
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use sim_advice::whatif::{Advice, FaultOutcome, NoRecoveryReason, WhatifQuestion};
+use sim_advice::whatif::{Advice, WhatifQuestion};
 use sim_core::Span;
 use sim_scenario::draft;
 
@@ -54,10 +54,7 @@ fn a_reboot_takes_minutes_where_the_only_replica_is_down() {
 #[ignore = "slow"]
 fn one_of_three_masters_is_not_a_quorum() {
     let text = printed(A_DEAD_PROCESS, "kill host 10.0.0.2");
-    assert!(
-        text.contains("The remaining master cannot form a quorum, so there is no failover."),
-        "{text}"
-    );
+    assert!(text.contains("reaches only 1 of 3 masters, and the quorum is 2"), "{text}");
 }
 
 /// With only half of the masters left, promoting a replica requires TAKEOVER. The simulation must
@@ -73,10 +70,7 @@ fn a_takeover_is_advised_for_either_of_two_masters_8_5_1() {
         vars currentEpoch 6 lastVoteEpoch 0\n";
     for fault in ["kill 10.0.0.1:6379", "kill 10.0.0.2:6379"] {
         let answer = answer(&of(two, fault));
-        assert_eq!(
-            answer.verdict,
-            FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running: 1, total: 2 })
-        );
+        assert_eq!(super::stuck_for(&answer), ["no majority"]);
         let first = answer.advice.first();
         std::assert_matches!(first, Some(Advice::TakeOver { .. }), "{fault}: {:?}", answer.advice);
     }
@@ -124,12 +118,10 @@ fn nofailover_replica_needs_failover_force() {
         THREE_HOSTS.replace("10.0.0.2:6380@16380 slave", "10.0.0.2:6380@16380 slave,nofailover");
     let question = of(&never, "kill 10.0.0.1:6379");
     let answer = answer(&question);
-    assert!(
-        matches!(&answer.verdict, FaultOutcome::Stuck(NoRecoveryReason::NoEligibleReplica(all)) if all.len() == 1)
-    );
+    assert_eq!(super::stuck_for(&answer), ["failover disabled"]);
     std::assert_matches!(answer.advice[..], [Advice::ForceFailover { .. }, ..]);
     let text = render(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(text.contains("its only replica has automatic failover disabled"), "{text}");
+    assert!(text.contains("10.0.0.2:6380 is configured not to fail over"), "{text}");
     assert!(text.contains("redis-cli -h 10.0.0.2 -p 6380 cluster failover force"), "{text}");
 }
 
@@ -139,14 +131,12 @@ fn data_loss_on_restart_advises_aof() {
     let answer = answer(&of(THREE_HOSTS, "kill 10.0.0.1:6379 for 1s"));
     assert!(answer.trial.lost_writes().median() > 0);
     let advice = answer.advice.last();
-    std::assert_matches!(advice, Some(Advice::AppendOnly { lost }) if lost.worst() == 0);
+    std::assert_matches!(advice, Some(Advice::Reconfigure { remedy, lost }) if remedy.to_string().contains("appendonly yes") && lost.worst() == 0);
 }
 
-/// The outage does not start right away, because a partition is only detected after the node
-/// timeout.
 #[test]
 fn a_recovery_is_counted_from_the_fault() {
-    let question = of(THREE_HOSTS, "partition 10.0.0.1:6379 10.0.0.2:6379 | rest");
+    let question = of(THREE_HOSTS, "after 3s kill 10.0.0.1:6379");
     let answer = answer(&question);
     let all: Vec<usize> =
         answer.affected_masters.iter().chain(&answer.unaffected_masters).copied().collect();
@@ -154,7 +144,7 @@ fn a_recovery_is_counted_from_the_fault() {
         (answer.trial.outage(&all).worst(), answer.trial.recovered_after(&all).worst());
     assert!(over > duration + Span::secs(1), "{over:?} {duration:?}");
     let text = render(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(text.contains("During that time, all slots are unavailable for"), "{text}");
+    assert!(text.contains("During that time, 1/3 of the slots are unavailable for"), "{text}");
 }
 
 #[test]
@@ -166,7 +156,7 @@ fn rolling_reboot_can_lose_the_quorum() {
         "after 80s reboot host 10.0.0.3 for 20s",
     ];
     let text = run_whatif("rolling.txt", THREE_HOSTS, &faults);
-    assert!(text.contains("until enough masters are back to form a quorum"), "{text}");
+    assert!(text.contains("No majority: 10.0.0.1:6379 reaches only 1 of 3 masters"), "{text}");
 }
 
 /// If a master shares a host with its only replica, their slots are unavailable until the host is

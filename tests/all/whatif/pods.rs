@@ -70,7 +70,7 @@ fn a_probe_stalls_a_rollout_without_volumes() {
 #[test]
 #[ignore = "slow"]
 fn pods_that_all_move_at_once_do_not_find_each_other() {
-    assert_report("delete pod all for 1s", &["does NOT recover", "move to new addresses before"]);
+    assert_report("delete pod all for 1s", &["does NOT recover", "have moved to other addresses"]);
 }
 
 #[test]

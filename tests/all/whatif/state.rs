@@ -4,10 +4,8 @@
 use std::fmt::Write as _;
 
 use crate::support::capture::capture;
-use sim_advice::trial::TrialRunner;
-use sim_advice::whatif::{
-    Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, WhatifQuestion,
-};
+use sim_advice::whatif::{Advice, FaultOutcome, Prediction, TargetKind, WhatifQuestion};
+use sim_analysis::trial::TrialRunner;
 use sim_core::Span;
 use sim_scenario::capture::CredentialError;
 use sim_scenario::draft;
@@ -104,12 +102,9 @@ fn master_that_returns_without_its_disk() {
 
     let set = ["cluster.version=8.10", "config.cluster-node-timeout=5000"];
     let (redis, text) = report(&ask(SIX_HOSTS, &faults, &set));
-    assert!(
-        matches!(redis.verdict, FaultOutcome::Stuck(NoRecoveryReason::NewNodeIds(_))),
-        "{text}"
-    );
+    assert_eq!(super::stuck_for(&redis), ["undetected"], "{text}");
     let force = "redis-cli -h 10.1.0.14 -p 6379 cluster failover force";
-    assert_contains(&text, &["are LOST", "with a new ID", force, "lost keys do not come back"]);
+    assert_contains(&text, &["are LOST", "now has a new ID", force, "lost keys do not come back"]);
 }
 
 #[test]
@@ -119,10 +114,8 @@ fn nodes_that_all_move_at_once_need_meet() {
     let faults = hosts.map(|host| format!("restart 10.1.{host}:6379 at 10.2.{host}"));
     let faults = faults.each_ref().map(String::as_str);
     let (prediction, text) = report(&ask(SIX_HOSTS, &faults, &[SHORT_TIMEOUT]));
-    assert!(
-        matches!(&prediction.verdict, FaultOutcome::Stuck(NoRecoveryReason::AddressesChanged(all)) if all.len() == 6)
-    );
-    assert_contains(&text, &["never find each other", "cluster meet 10.2.2.16 6379"]);
+    assert_eq!(super::stuck_for(&prediction), ["no majority"], "{text}");
+    assert_contains(&text, &["have moved to other addresses", "cluster meet 10.2.2.16 6379"]);
 }
 
 #[test]
@@ -137,8 +130,7 @@ fn a_fault_can_depend_on_an_earlier_one() {
 fn earlier_failover_explains_a_later_loss_of_quorum() {
     let faults = ["kill host 10.0.0.1 for 8s", "after 20s kill host 10.0.0.2"];
     let (_, text) = report(&ask(THREE_HOSTS, &faults, &[SHORT_TIMEOUT]));
-    let reason =
-        "An earlier failover has made 10.0.0.2:6380 a master. 2 of 3 masters are on 10.0.0.2";
+    let reason = "An earlier failover has made 10.0.0.2:6380 a master. No majority: ";
     assert_contains(&text, &[reason, "cluster failover takeover"]);
 }
 
@@ -146,10 +138,7 @@ fn earlier_failover_explains_a_later_loss_of_quorum() {
 fn min_replicas_to_write_is_an_outage() {
     let set = [SHORT_TIMEOUT, "config.min-replicas-to-write=1"];
     let (prediction, text) = report(&ask(SIX_HOSTS, &["kill 10.1.0.14:6379"], &set));
-    assert!(
-        matches!(prediction.verdict, FaultOutcome::Stuck(NoRecoveryReason::TooFewReplicas(_))),
-        "{text}"
-    );
+    assert_eq!(super::stuck_for(&prediction), ["too few replicas"], "{text}");
     assert_contains(&text, &["NOREPLICAS", "Restart 10.1.0.14:6379"]);
 }
 
@@ -208,7 +197,7 @@ fn advice_for_kubernetes_uses_kubectl() {
 
 fn each_host(question: &WhatifQuestion<'_>) -> Vec<Prediction> {
     let runner = TrialRunner { pool: &pool(), on_run_done: &|| () };
-    question.predict_cases(&question.cases(TargetKind::Host), &runner).unwrap()
+    question.predict_cases(&question.cases(TargetKind::Host).unwrap(), &runner).unwrap()
 }
 
 #[test]
@@ -262,13 +251,14 @@ fn shared_runs_give_the_answer_of_a_direct_simulation() {
     let mut shared = 0;
     for (masters, hosts, offset) in [(5, 5, 1), (6, 4, 1), (4, 4, 0), (4, 2, 1), (7, 5, 2)] {
         let question = ask(&ring(masters, hosts, offset), &["kill each host"], &[SHORT_TIMEOUT]);
-        for (case, merged) in question.cases(TargetKind::Host).into_iter().zip(each_host(&question))
+        for (case, merged) in
+            question.cases(TargetKind::Host).unwrap().into_iter().zip(each_host(&question))
         {
             let direct = answer(&WhatifQuestion { faults: case.faults, ..question.clone() });
             let facts = |it: &Prediction| {
                 let promoted: Vec<_> =
                     it.affected_masters.iter().map(|&shard| it.trial.promoted(shard)).collect();
-                (it.verdict.clone(), it.affected_masters.clone(), it.down.clone(), promoted)
+                (it.verdict, it.affected_masters.clone(), it.down.clone(), promoted)
             };
             assert_eq!(facts(&merged), facts(&direct), "{masters} masters, host {}", case.name);
             shared += usize::from(merged.equivalent_case.is_some());

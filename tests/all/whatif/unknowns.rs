@@ -151,7 +151,7 @@ fn a_search_is_undecided_if_only_one_end_fails() {
     let search = "fuzz FILES --survive=node --runs 1";
     let undecided = sim(&[GUESSED_LOOP], search, 4);
     assert!(
-        undecided.starts_with("UNDECIDED: if the save and load speed is 50 MB/s"),
+        undecided.starts_with("UNDECIDED: with a save and load speed of 100 MB/s"),
         "{undecided}"
     );
 
@@ -162,7 +162,7 @@ fn a_search_is_undecided_if_only_one_end_fails() {
         1,
     );
     let scenario = format!("cluster.nodes = '''\n{GUESSED_LOOP}'''");
-    assert_has(&sim(&[&scenario], search, 0), &[], &[REQUEST]);
+    assert_has(&sim(&[&scenario], search, 1), &["its resync looped"], &[REQUEST]);
 
     // A loss of data fails at no end, so it only leads the headline.
     let passed = sim(&[SIX_PODS], search, 0);

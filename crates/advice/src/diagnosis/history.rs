@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use crate::diagnosis::setup::{CopyState, HistorySetup, STATES};
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom, ShardRepair};
 use crate::diagnosis::{Diagnosis, Staleness};
-use crate::trial;
+use sim_analysis::trial;
 use sim_core::NodeId;
 use sim_engine::Fault;
 use sim_scenario::argv;

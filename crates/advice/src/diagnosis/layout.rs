@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::evidence::push_if_nonempty;
 use crate::diagnosis::{Diagnosis, Problem, is_slotless_master};
+use sim_analysis::domains::DomainKind;
+use sim_analysis::placement::{Member, ShardLayout, Shortage};
 use sim_core::{NodeId, majority};
+use sim_engine::NodeNo;
 use sim_scenario::listing::ListedNode;
 
 /// The minimum number of masters needed to keep a quorum when one master fails.
@@ -61,21 +64,95 @@ impl Diagnosis {
         problems
     }
 
+    /// Returns what a shard of `members`, starting with its master, lacks once `failed` is lost along
+    /// with its domain.
+    fn shortage(
+        &self,
+        members: &[&ListedNode],
+        failed: &ListedNode,
+        unit: DomainKind,
+    ) -> Option<Shortage> {
+        let required_replicas = self.min_replicas();
+        let numbered = (0..).map(NodeNo).zip(members);
+        let shard = numbered.map(|(node, listed)| Member {
+            node,
+            nofailover: listed.nofailover,
+            required_replicas,
+        });
+        ShardLayout(shard.collect())
+            .shortage(|node| self.fails_with(members[node.index()], failed, unit))
+    }
+
+    /// Returns what the shard of `master` lacks without that master's domain, once all replicas are up.
+    pub(super) fn shortage_without(
+        &self,
+        master: &ListedNode,
+        unit: DomainKind,
+    ) -> Option<Shortage> {
+        let members = Vec::from_iter(std::iter::once(master).chain(self.replicas(master.id)));
+        self.shortage(&members, master, unit)
+    }
+
+    fn fails_with(&self, node: &ListedNode, failed: &ListedNode, unit: DomainKind) -> bool {
+        let shares_domain = match unit {
+            DomainKind::Node => false,
+            DomainKind::Host => self.has_host(node) && node.machine() == failed.machine(),
+            DomainKind::Zone => node.facts.zone.is_some() && node.facts.zone == failed.facts.zone,
+        };
+        shares_domain || node.id == failed.id
+    }
+
     fn masters_without_replica(&self) -> Vec<NodeId> {
         self.shards().map(|master| master.id).filter(|id| !self.has_replicas(*id)).collect()
     }
 
     fn masters_with_failover_disabled(&self) -> Vec<NodeId> {
+        let lacks_candidate = |master: &&ListedNode| {
+            let mut shortages =
+                DomainKind::ALL.iter().map(|&unit| self.shortage_without(master, unit));
+            shortages.any(|shortage| shortage == Some(Shortage::NoEligibleReplica))
+        };
         self.shards()
             .filter(|master| master.is_up && !self.nofailover_replicas(&[master.id]).is_empty())
-            .filter(|master| self.replicas(master.id).all(|replica| replica.nofailover))
+            .filter(lacks_candidate)
             .map(|master| master.id)
             .collect()
     }
 
+    /// Returns true if a replica of any of `masters` may fail over.
+    pub(crate) fn has_eligible_replica(&self, masters: &[NodeId]) -> bool {
+        masters.iter().flat_map(|&master| self.replicas(master)).any(|replica| !replica.nofailover)
+    }
+
     pub(super) fn shares_host_with_all_replicas(&self, master: &ListedNode) -> bool {
         self.has_replicas(master.id)
-            && self.replicas(master.id).all(|replica| replica.machine() == master.machine())
+            && self.shortage_without(master, DomainKind::Host) == Some(Shortage::NoCopy)
+    }
+
+    /// Finds the shards that `min-replicas-to-write` makes read-only after a single failure, and groups
+    /// them by the smallest kind of domain whose loss does so.
+    fn spare_replica_problems(&self) -> Vec<Problem> {
+        if self.min_replicas() == 0 {
+            return Vec::new();
+        }
+        // A master that already refuses writes is reported as such.
+        let read_only = self.read_only_masters();
+
+        let mut by_unit: BTreeMap<DomainKind, Vec<NodeId>> = BTreeMap::new();
+        for master in self.shards().filter(|master| master.is_up && !read_only.contains(&master.id))
+        {
+            let members =
+                Vec::from_iter(std::iter::once(master).chain(self.live_replicas(master.id)));
+            let is_too_large = |&unit: &DomainKind| {
+                let mut shortages =
+                    members.iter().map(|failed| self.shortage(&members, failed, unit));
+                shortages.any(|shortage| matches!(shortage, Some(Shortage::TooFewReplicas(_))))
+            };
+            if let Some(unit) = DomainKind::ALL.into_iter().find(is_too_large) {
+                by_unit.entry(unit).or_default().push(master.id);
+            }
+        }
+        by_unit.into_iter().map(|(unit, masters)| Problem::NoSpareReplica(unit, masters)).collect()
     }
 
     /// Returns true for the replicas of a shard that is reported as completely down.

@@ -8,7 +8,7 @@ use crate::diagnosis::evidence::{entries_for, queried_node};
 use crate::diagnosis::setup::HistorySetup;
 use crate::diagnosis::{Diagnosis, OpenSlotMove};
 use crate::remedy::{Action, OPEN_SLOT_KEYS};
-use crate::trial;
+use sim_analysis::trial;
 use sim_core::NodeId;
 use sim_scenario::argv;
 use sim_scenario::listing::ListedNode;

@@ -29,7 +29,6 @@ mod service;
 mod setup;
 mod shards;
 mod shared_addresses;
-mod spare_replicas;
 mod spread;
 mod symptoms;
 #[cfg(test)]
@@ -43,7 +42,6 @@ pub use crate::diagnosis::advice::{
 };
 pub use crate::diagnosis::concerns::{Concern, MissingEvidence};
 pub use crate::diagnosis::excerpt::{Diagnosed, Excerpt};
-pub use crate::diagnosis::spare_replicas::LossUnit;
 pub use crate::diagnosis::symptoms::Symptom;
 pub use crate::diagnosis::zones::ZoneProblem;
 pub(crate) use advice::RepairPhase;
@@ -56,6 +54,7 @@ pub(crate) use zones::ZoneRisk;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
+use sim_analysis::domains::DomainKind;
 use sim_core::{NodeId, Slot, SlotSet, Version};
 use sim_scenario::Directives;
 use sim_scenario::capture::{Capture, CredentialError};
@@ -168,7 +167,7 @@ pub enum Problem {
     NoFailover(Vec<NodeId>),
     /// The loss of one node, host or zone leaves the shards of these masters with fewer replicas than
     /// `min-replicas-to-write`.
-    NoSpareReplica(LossUnit, Vec<NodeId>),
+    NoSpareReplica(DomainKind, Vec<NodeId>),
     /// All replicas of this master are on the same host as the master.
     ReplicasOnMasterHost(NodeId),
     /// The loss of a zone would make slots unavailable.

@@ -16,7 +16,7 @@ use crate::diagnosis::{
     RepairPhase, TestedRemedy, stopped_addresses,
 };
 use crate::remedy::{Action, Score, is_replication_working};
-use crate::trial::{ShardOutcome, TrialRun};
+use sim_analysis::trial::{Outcome, ShardOutcome};
 use sim_core::{Seed, SharedSort};
 use sim_engine::World;
 use sim_scenario::argv;
@@ -342,7 +342,7 @@ fn in_printed_order(hold: &Action, trials: &[RepairTrial<'_>]) -> Vec<Action> {
 fn evaluate_trials(
     trials: &mut [RepairTrial<'_>],
     setup: &HistorySetup,
-    run: &TrialRun,
+    run: &Outcome,
     world: &World,
 ) {
     let mut missing_in_broken = 0;
@@ -382,7 +382,7 @@ fn case_for(shard: &BrokenShard, repair: ShardRepair) -> BranchCase {
 
 fn outcome<'r>(
     setup: &HistorySetup,
-    run: &'r TrialRun,
+    run: &'r Outcome,
     shard: &BrokenShard,
 ) -> Option<&'r ShardOutcome> {
     if run.failure.is_some() {

@@ -9,7 +9,7 @@ use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::{Diagnosis, RemedyError, union};
 use crate::remedy::{self, Action, CommandFormatter, NodeAccess, Score};
 use crate::start::StartingState;
-use crate::trial::{self, TrialRun};
+use sim_analysis::trial::{self, Outcome};
 use sim_core::{NodeId, Seed, Slot, SlotSet, Span};
 use sim_engine::{Fault, NodeNo, World};
 use sim_node::KnownDifference;
@@ -20,8 +20,6 @@ use sim_scenario::{
     ClusterTable, Directive, Located, NodeTable, ScenarioFile, argv, with_node_state,
 };
 
-/// The longest time that the cluster is given to settle after a remedy.
-const HORIZON: Span = Span::secs(180);
 /// In a larger cluster, most of the shards that are not involved are left out of the simulation.
 const UNSCALED_SIZE_MAX: usize = 30;
 
@@ -393,7 +391,12 @@ impl HistorySetup {
             follow_up.push(Step::wait(Span::secs(10)));
             follow_up.push(Fault::Heal.into());
         }
-        Ok(remedy::build_script_with_follow_up(self.script.clone(), actions, follow_up, HORIZON)?)
+        Ok(remedy::build_script_with_follow_up(
+            self.script.clone(),
+            actions,
+            follow_up,
+            Span::ZERO,
+        )?)
     }
 
     /// Runs the history and then `actions` once.
@@ -401,7 +404,7 @@ impl HistorySetup {
         &self,
         actions: &[Action],
         seed: Seed,
-    ) -> Result<(TrialRun, World), RemedyError> {
+    ) -> Result<(Outcome, World), RemedyError> {
         let (run, world) = trial::run(&self.plan(actions)?, seed);
         self.differences.lock().extend(&run.differences);
         Ok((run, world))

@@ -2,6 +2,8 @@
 
 use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::{Diagnosis, Problem};
+use sim_analysis::domains::DomainKind;
+use sim_analysis::placement::Shortage;
 use sim_core::{NodeId, majority};
 use sim_scenario::listing::ListedNode;
 
@@ -42,7 +44,7 @@ impl Diagnosis {
                 problems.push(zone_problem(ZoneRisk::Quorum, &zone, &masters));
             }
 
-            masters.retain(|master| self.is_confined_to(master, &zone));
+            masters.retain(|master| self.is_confined_to_zone(master));
             if !masters.is_empty() {
                 problems.push(zone_problem(ZoneRisk::WholeShards, &zone, &masters));
             }
@@ -50,10 +52,10 @@ impl Diagnosis {
         problems
     }
 
-    /// Returns true if all replicas of `master` are in `zone`. A shard on a single machine, or
+    /// Returns true if all replicas of `master` are in its zone. A shard on a single machine, or
     /// without replicas, does not count, because it is already reported as such.
-    fn is_confined_to(&self, master: &ListedNode, zone: &str) -> bool {
-        self.replicas(master.id).all(|replica| is_in(replica, zone))
+    fn is_confined_to_zone(&self, master: &ListedNode) -> bool {
+        self.shortage_without(master, DomainKind::Zone) == Some(Shortage::NoCopy)
             && self.replicas(master.id).any(|replica| replica.machine() != master.machine())
     }
 }

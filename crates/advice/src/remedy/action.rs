@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use crate::remedy::shell::CliArgument;
 use crate::remedy::{AssumedValue, CommandFormatter};
-use crate::trial::{key_in, running_nodes};
+use sim_analysis::trial::{key_in, running_nodes};
 use sim_core::{NodeId, Slot, SlotSet, Span};
 use sim_engine::{NodeNo, World};
 use sim_node::{Bus, Flags};

@@ -14,22 +14,23 @@ pub(crate) use action::{OPEN_SLOT_KEYS, is_replication_working};
 pub(crate) use score::Score;
 pub(crate) use shell::{AssumedValue, CommandFormatter, NodeAccess};
 
-use crate::trial;
+use sim_analysis::trial;
 use sim_core::Span;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::{Plan, ScriptBuilder};
 use sim_scenario::step::Step;
 
-/// Appends `actions` to a history, and then up to `horizon` for the cluster to settle.
+/// Appends `actions` to a history, and waits for the outcome. The history's own steps are over
+/// within `pending`.
 ///
 /// # Errors
 /// Fails if the resulting script is invalid.
 pub(crate) fn build_script(
     history: ScriptBuilder,
     actions: &[Action],
-    horizon: Span,
+    pending: Span,
 ) -> Result<Plan, Box<Rejected>> {
-    build_script_with_follow_up(history, actions, [], horizon)
+    build_script_with_follow_up(history, actions, [], pending)
 }
 
 /// Like [`build_script`], but the history continues with `follow_up` after the actions.
@@ -40,7 +41,7 @@ pub(crate) fn build_script_with_follow_up(
     mut history: ScriptBuilder,
     actions: &[Action],
     follow_up: impl IntoIterator<Item = Step>,
-    horizon: Span,
+    pending: Span,
 ) -> Result<Plan, Box<Rejected>> {
     trial::mark_remedy(&mut history);
     for action in actions {
@@ -52,6 +53,6 @@ pub(crate) fn build_script_with_follow_up(
         history.push(step);
     }
 
-    trial::finish(&mut history, horizon);
+    trial::finish(&mut history, pending);
     history.finish()
 }

@@ -1,6 +1,6 @@
 //! Ranks the results of remedies.
 
-use crate::trial::{ShardOutcome, TrialRun};
+use sim_analysis::trial::{Outcome, ShardOutcome};
 
 /// The result of a remedy. Keeping keys ranks above serving slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -12,7 +12,7 @@ pub(crate) struct Score {
 impl Score {
     /// Scores a whole cluster.
     #[must_use]
-    pub(crate) fn of(run: &TrialRun) -> Score {
+    pub(crate) fn of(run: &Outcome) -> Score {
         let mut total = Score { kept_keys: 0, is_served: true };
         for shard in run.shards.iter().map(Score::of_shard) {
             total.kept_keys += shard.kept_keys;
@@ -23,6 +23,6 @@ impl Score {
 
     #[must_use]
     fn of_shard(shard: &ShardOutcome) -> Score {
-        Score { kept_keys: shard.keys.kept, is_served: shard.served && !shard.is_split }
+        Score { kept_keys: shard.keys.kept, is_served: shard.staying.is_served && !shard.is_split }
     }
 }

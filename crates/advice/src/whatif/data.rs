@@ -1,7 +1,7 @@
 //! The size of the data in a what-if question, and its effect on replication.
 
-use crate::trial::SortedSample;
 use crate::whatif::{Prediction, pods};
+use sim_analysis::trial::SortedSample;
 use sim_core::Span;
 use sim_engine::NodeNo;
 use sim_scenario::plan::{Plan, ShardData};
@@ -48,6 +48,6 @@ impl Prediction {
     /// Returns the number of runs that end with a full resync that loops.
     pub(crate) fn runs_with_resync_loop(&self) -> usize {
         let runs = self.trial.results().iter();
-        runs.filter(|run| run.nodes.iter().any(|node| node.phases.loop_limit.is_some())).count()
+        runs.filter(|run| !run.recovery.resync_loops.is_empty()).count()
     }
 }

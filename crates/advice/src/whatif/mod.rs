@@ -1,7 +1,7 @@
 //! Predicts the impact of a fault on an existing cluster, and suggests mitigations.
 //!
 //! A [`WhatifQuestion`] consists of a cluster listing, faults written as scenario steps, and
-//! settings. It is turned into a scenario and run with many seeds ([`Trial`]). The state of the
+//! settings. It is turned into a scenario and run with many seeds ([`Outcomes`]). The state of the
 //! cluster over time determines the [`FaultOutcome`]. Every mitigation consists of
 //! [actions](crate::remedy::Action), which are simulated in the same way before they are suggested.
 //!
@@ -24,15 +24,13 @@ mod targets;
 pub(crate) mod unknowns;
 mod verdict;
 
-pub(crate) use crate::trial::{SortedSample, Trial, TrialRunner};
 pub use crate::whatif::advice::Advice;
 pub use crate::whatif::advice::repair::Repair;
 pub use crate::whatif::faults::group_arguments;
 pub use crate::whatif::pods::stalled_runs;
 pub use crate::whatif::prediction::Prediction;
 pub use crate::whatif::question::WhatifQuestion;
-pub(crate) use crate::whatif::question::node_timeout;
 pub use crate::whatif::targets::{Case, TargetKind};
-pub use crate::whatif::verdict::{FaultOutcome, NoRecoveryReason};
-pub(crate) use crate::whatif::verdict::{roles_at, without_eligible_replica};
-pub(crate) use verdict::roles_at_end;
+pub use crate::whatif::verdict::FaultOutcome;
+pub(crate) use crate::whatif::verdict::roles_at_end;
+pub(crate) use sim_analysis::trial::{Outcomes, SortedSample, TrialRunner};

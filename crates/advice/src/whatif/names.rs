@@ -3,6 +3,7 @@
 
 use std::net::IpAddr;
 
+use sim_analysis::trace::format::DisplayNames;
 use sim_engine::NodeNo;
 use sim_scenario::GroupKind;
 use sim_scenario::listing::is_synthetic;
@@ -50,4 +51,9 @@ pub(crate) fn node(plan: &Plan, node: NodeNo) -> String {
     } else {
         address.to_string()
     }
+}
+
+/// Returns the names of `nodes`, indexed by their position.
+pub(crate) fn of(plan: &Plan, nodes: impl IntoIterator<Item = NodeNo>) -> DisplayNames {
+    DisplayNames::new(nodes.into_iter().map(|number| node(plan, number)).collect())
 }

@@ -1,19 +1,25 @@
 //! Groups the outages of shards by when they happen and by how long they last.
 
-use crate::trial::{ShardOutage, SortedSample, TrialRun};
 use crate::whatif::Prediction;
+use sim_analysis::trial::{Client, Outcome, ShardOutage, SortedSample};
 use sim_core::{SharedSort, Span};
 
 /// Times within this tolerance are treated as equal.
 pub(super) const OUTAGE_TOLERANCE: Span = Span::secs(1);
 
-fn outages<'a>(run: &'a TrialRun, shards: &'a [usize]) -> impl Iterator<Item = ShardOutage> + 'a {
-    shards.iter().flat_map(|&shard| run.shards[shard].outages.iter().copied())
+fn outages<'a>(
+    run: &'a Outcome,
+    client: Client,
+    shards: &'a [usize],
+) -> impl Iterator<Item = ShardOutage> + 'a {
+    shards
+        .iter()
+        .flat_map(move |&shard| run.shards[shard].availability(client).outages.iter().copied())
 }
 
 /// Counts the periods that remain when the overlapping outages of `shards` are merged.
-fn count_periods(run: &TrialRun, shards: &[usize]) -> usize {
-    let mut outages: Vec<ShardOutage> = outages(run, shards).collect();
+fn count_periods(run: &Outcome, client: Client, shards: &[usize]) -> usize {
+    let mut outages: Vec<ShardOutage> = outages(run, client, shards).collect();
     outages.shared_sort_by_key(|outage| outage.from);
 
     let mut periods = 0;
@@ -28,9 +34,9 @@ fn count_periods(run: &TrialRun, shards: &[usize]) -> usize {
 }
 
 /// Returns those of `shards` that are unavailable at `time`.
-fn down_at(run: &TrialRun, shards: &[usize], time: Span) -> Vec<usize> {
+fn down_at(run: &Outcome, shards: &[usize], time: Span) -> Vec<usize> {
     let down = shards.iter().copied().filter(|&shard| {
-        run.shards[shard].outages.iter().any(|outage| outage.from <= time && time < outage.to)
+        run.shards[shard].outages().iter().any(|outage| outage.from <= time && time < outage.to)
     });
     down.collect()
 }
@@ -81,8 +87,8 @@ impl Prediction {
 
     /// Returns the number of separate periods in which any of `shards` is unavailable.
     #[must_use]
-    pub(crate) fn separate_outages(&self, shards: &[usize]) -> SortedSample<usize> {
-        self.trial.results().iter().map(|run| count_periods(run, shards)).collect()
+    pub(crate) fn separate_outages(&self, client: Client, shards: &[usize]) -> SortedSample<usize> {
+        self.trial.results().iter().map(|run| count_periods(run, client, shards)).collect()
     }
 
     /// Returns the largest subset of `shards` that is unavailable at the same time in any run.
@@ -93,8 +99,10 @@ impl Prediction {
 
         // The set of unavailable shards only grows when an outage begins.
         let runs = self.trial.results().iter();
-        let sets = runs
-            .flat_map(|run| outages(run, shards).map(|outage| down_at(run, shards, outage.from)));
+        let sets = runs.flat_map(|run| {
+            outages(run, Client::MajoritySide, shards)
+                .map(|outage| down_at(run, shards, outage.from))
+        });
         let largest = sets.max_by_key(|set| set.iter().map(|&shard| sizes[shard]).sum::<u32>());
         largest.unwrap_or_else(|| shards.to_vec())
     }
@@ -109,7 +117,7 @@ impl Prediction {
     }
 
     fn first_outage_start(&self, shard: usize) -> Span {
-        let first = self.trial.outcomes(shard).filter_map(|outcome| outcome.outages.first());
+        let first = self.trial.outcomes(shard).filter_map(|outcome| outcome.outages().first());
         SortedSample::from_iter(first.map(|outage| outage.from)).median()
     }
 
@@ -124,8 +132,8 @@ impl Prediction {
     /// Returns the median time from the fault until all of `shards` are unavailable for good.
     #[must_use]
     pub(crate) fn permanent_outage_start(&self, shards: &[usize]) -> Span {
-        let begins = |run: &TrialRun| {
-            let last = shards.iter().filter_map(|&shard| run.shards[shard].outages.last());
+        let begins = |run: &Outcome| {
+            let last = shards.iter().filter_map(|&shard| run.shards[shard].outages().last());
             last.map(|outage| outage.from).max().unwrap_or_default()
         };
         let stuck = self.trial.results().iter().filter(|run| !run.has_recovered());

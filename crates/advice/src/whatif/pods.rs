@@ -1,7 +1,7 @@
 //! Kubernetes faults: their scheduling, and advice on the settings of the pods.
 
-use crate::trial::{Trial, TrialRun, TrialRunner};
 use crate::whatif::Prediction;
+use sim_analysis::trial::{Outcome, Outcomes, TrialRunner};
 use sim_core::Span;
 use sim_runner::PodChange;
 use sim_scenario::plan::{Plan, ScriptBuilder};
@@ -87,16 +87,16 @@ pub(super) fn wait(script: &mut ScriptBuilder) {
 
 /// Returns the number of runs in which a pod was never replaced or never became ready.
 #[must_use]
-pub fn stalled_runs(trial: &Trial) -> usize {
+pub fn stalled_runs(trial: &Outcomes) -> usize {
     trial.results().iter().filter(|run| has_stalled(run)).count()
 }
 
-pub(super) fn has_stalled(run: &TrialRun) -> bool {
+pub(super) fn has_stalled(run: &Outcome) -> bool {
     run.pods.iter().any(|pod| matches!(pod.change, PodChange::Stalled { .. }))
 }
 
 /// Returns the longest outage, or `None` if any run ends with lasting damage.
-fn outage_if_safe(plan: &Plan, trial: &Trial) -> Option<Span> {
+fn outage_if_safe(plan: &Plan, trial: &Outcomes) -> Option<Span> {
     if trial.failure().is_some() || !trial.always_recovered() || stalled_runs(trial) > 0 {
         return None;
     }

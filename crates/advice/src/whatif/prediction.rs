@@ -5,15 +5,18 @@ use std::net::SocketAddr;
 use crate::remedy::{Action, CommandFormatter, FailoverOption, NodeAccess};
 use crate::settings;
 use crate::start::StartingState;
-use crate::trial::{self, SortedSample};
 use crate::whatif::faults::{self, FaultTimes};
 use crate::whatif::outages::OUTAGE_TOLERANCE;
 use crate::whatif::question::WaitTimes;
 use crate::whatif::symmetry::CanonicalForm;
 use crate::whatif::unknowns::Alternative;
 use crate::whatif::{
-    Advice, Case, FaultOutcome, Trial, TrialRunner, WhatifQuestion, advice, names,
+    Advice, Case, FaultOutcome, Outcomes, TrialRunner, WhatifQuestion, advice, names,
 };
+use sim_analysis::equivalence::node_classes;
+use sim_analysis::trace::OutageReason;
+use sim_analysis::trace::format::DisplayNames;
+use sim_analysis::trial::{self, SortedSample};
 use sim_core::{SLOTS, Span, majority};
 use sim_engine::NodeNo;
 use sim_scenario::capture::SettingsNotes;
@@ -25,8 +28,10 @@ use sim_scenario::plan::Plan;
 #[derive(Debug)]
 pub struct Prediction {
     pub plan: Plan,
-    pub trial: Trial,
+    pub trial: Outcomes,
     pub verdict: FaultOutcome,
+    /// The names for the nodes in [`Self::reasons`], which an equivalent case may have recorded.
+    pub(crate) reason_names: DisplayNames,
     /// The indices of the masters that were hit directly. A master counts as hit if it was down,
     /// was replaced, or had a longer outage than the other masters.
     pub affected_masters: Vec<usize>,
@@ -79,6 +84,12 @@ pub(crate) enum Instruction {
 }
 
 impl Prediction {
+    /// Returns the reasons that the nodes have recorded for the outage of the representative run.
+    #[must_use]
+    pub fn reasons(&self) -> &[OutageReason] {
+        self.trial.representative_run().map_or(&[], |run| &run.recovery.reasons)
+    }
+
     /// Returns the command lines that carry out a piece of advice.
     #[must_use]
     pub fn commands(&self, advice: &Advice) -> Vec<String> {
@@ -145,7 +156,7 @@ impl Prediction {
     }
 
     /// Returns true if any run of `trial` promotes a replica whose link is down.
-    pub(crate) fn promotes_disconnected(&self, trial: &Trial) -> bool {
+    pub(crate) fn promotes_disconnected(&self, trial: &Outcomes) -> bool {
         let shards = trial.results().iter().flat_map(|run| &run.shards);
         let mut successors = shards.flat_map(|shard| &shard.successors);
         successors.any(|&(_, node)| self.disconnection(node).is_some())
@@ -277,20 +288,25 @@ impl WhatifQuestion<'_> {
             && !self.overrides.iter().any(|set| set.trim().starts_with("network"));
         let may_share_runs = is_network_uniform && cases.len() > 1;
         let start = self.starting_state();
+        let classes = plans.first().map(node_classes).unwrap_or_default();
         let mut simulated: Vec<(CanonicalForm, usize)> = Vec::new();
         let mut predictions: Vec<Prediction> = Vec::new();
         for (index, plan) in plans.into_iter().enumerate() {
-            let form = if may_share_runs { CanonicalForm::of(&plan, &start) } else { None };
+            let form =
+                if may_share_runs { CanonicalForm::of(&plan, &start, &classes) } else { None };
 
             // Reuse the results of an equivalent case, if there is one.
             if let Some(form) = &form
                 && let Some((earlier_form, earlier_index)) =
                     simulated.iter().find(|(earlier_form, _)| earlier_form.is_equivalent(form))
             {
-                let trial = earlier_form.translate(&predictions[*earlier_index].trial, form, &plan);
-                let equivalent_case = Some(cases[*earlier_index].name.clone());
-                predictions
-                    .push(Prediction { equivalent_case, ..self.build_prediction(plan, trial) });
+                let (trial, nodes) =
+                    earlier_form.translate(&predictions[*earlier_index].trial, form, &plan);
+                predictions.push(Prediction {
+                    equivalent_case: Some(cases[*earlier_index].name.clone()),
+                    reason_names: names::of(&plan, nodes),
+                    ..self.build_prediction(plan, trial)
+                });
                 continue;
             }
 
@@ -306,12 +322,13 @@ impl WhatifQuestion<'_> {
     }
 
     /// Summarises the simulated runs of `plan` as an answer, which has no advice yet.
-    fn build_prediction(&self, plan: Plan, trial: Trial) -> Prediction {
+    fn build_prediction(&self, plan: Plan, trial: Outcomes) -> Prediction {
         let (affected_masters, unaffected_masters) = split_by_impact(&plan, &trial);
         let duration = FaultTimes::of(&plan).last_end;
         let down_nodes = faults::targeted_nodes(&plan).into_iter().chain(plan.absent()).collect();
         Prediction {
-            verdict: FaultOutcome::of(&plan, &trial),
+            verdict: FaultOutcome::of(&trial),
+            reason_names: names::of(&plan, plan.roster.all()),
             affected_masters,
             unaffected_masters,
             advice: Vec::new(),
@@ -341,7 +358,7 @@ impl WhatifQuestion<'_> {
 /// Splits the slot-owning masters into those that were hit directly and the rest. CLUSTERDOWN
 /// affects all shards equally, so a surviving master only counts as hit if its outage is longer
 /// than the cluster-wide outage.
-fn split_by_impact(plan: &Plan, trial: &Trial) -> (Vec<usize>, Vec<usize>) {
+fn split_by_impact(plan: &Plan, trial: &Outcomes) -> (Vec<usize>, Vec<usize>) {
     let shards = (0..plan.masters.len()).filter(|&shard| !plan.masters[shard].slots.is_empty());
 
     let surviving = shards.clone().filter(|&shard| !has_lost_master(plan, trial, shard));
@@ -356,7 +373,7 @@ fn split_by_impact(plan: &Plan, trial: &Trial) -> (Vec<usize>, Vec<usize>) {
 }
 
 /// Returns true if a shard's master was replaced in most runs, or was down and had an outage.
-fn has_lost_master(plan: &Plan, trial: &Trial, shard: usize) -> bool {
+fn has_lost_master(plan: &Plan, trial: &Outcomes, shard: usize) -> bool {
     let failovers = trial.outcomes(shard).filter(|outcome| outcome.promoted.is_some()).count();
     if failovers >= majority(trial.runs()) {
         return true;
@@ -364,11 +381,11 @@ fn has_lost_master(plan: &Plan, trial: &Trial, shard: usize) -> bool {
 
     let Some(run) = trial.representative_run() else { return false };
     let master = plan.masters[shard].node;
-    let had_outage = !run.shards[shard].outages.is_empty();
+    let had_outage = !run.shards[shard].outages().is_empty();
     had_outage && run.down_periods.iter().any(|(_, nodes)| nodes.contains(&master))
 }
 
-fn typical_outage(trial: &Trial, shard: usize) -> Span {
+fn typical_outage(trial: &Outcomes, shard: usize) -> Span {
     // Use the 75th percentile to ignore outages that only occur in a few runs.
     trial.outage(&[shard]).percentile(75)
 }

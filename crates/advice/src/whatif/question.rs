@@ -4,9 +4,10 @@ use std::net::IpAddr;
 
 use crate::remedy::{self, Action};
 use crate::start::StartingState;
-use crate::trial;
 use crate::whatif::faults::{FAULT_SOURCE_NAME, FaultTimes, has_unhealed_partition};
 use crate::whatif::{hints, simultaneous};
+use sim_analysis::remedy::Remedy;
+use sim_analysis::trial;
 use sim_core::Span;
 use sim_engine::Fault;
 use sim_scenario::capture::CapturedSettings;
@@ -49,8 +50,8 @@ pub(super) struct Mitigation {
     pub(super) before_fault: Vec<Action>,
     /// Actions to take after the cluster has had time to recover on its own.
     pub(super) after_fault: Vec<Action>,
-    /// Additional scenario overrides in the form `key=value`.
-    pub(super) overrides: Vec<String>,
+    /// A change to the settings, the clients or the placement.
+    pub(super) remedy: Option<Remedy>,
 }
 
 /// Rejects a fault such as `kill 2 masters`. The report assumes that all runs have the same victims.
@@ -94,7 +95,7 @@ impl WhatifQuestion<'_> {
     /// # Errors
     /// Fails if the settings are invalid.
     pub fn cluster_plan(&self) -> Result<Plan, Box<Rejected>> {
-        self.load(&[])
+        self.load(None)
     }
 
     pub(super) fn starting_state(&self) -> StartingState {
@@ -103,11 +104,19 @@ impl WhatifQuestion<'_> {
         StartingState::of(&self.cluster, credential_error)
     }
 
-    fn load(&self, set: &[String]) -> Result<Plan, Box<Rejected>> {
+    fn load(&self, remedy: Option<&Remedy>) -> Result<Plan, Box<Rejected>> {
+        let mut cluster = self.cluster.clone();
+        let mut header = self.scenario_header();
+        let mut overrides = self.overrides.clone();
+        if let Some(remedy) = remedy {
+            remedy.apply(&mut cluster, &mut header);
+            overrides
+                .extend(remedy.directives().map(|(name, value)| format!("config.{name}={value}")));
+        }
+
         let existing =
-            ExistingCluster { cluster: &self.cluster, settings: &self.settings, files: self.files };
-        let set = [&self.overrides, set].concat();
-        let mut plan = existing.load_without_passwords(&self.scenario_header(), &set)?;
+            ExistingCluster { cluster: &cluster, settings: &self.settings, files: self.files };
+        let mut plan = existing.load_without_passwords(&header, &overrides)?;
 
         if self.rate.is_some() {
             for node in &mut plan.nodes {
@@ -130,7 +139,7 @@ impl WhatifQuestion<'_> {
         generated: &[TimedStep],
     ) -> Result<Plan, Box<Rejected>> {
         reject_possible_outage(&self.cluster)?;
-        let settings = self.load(&mitigation.overrides)?;
+        let settings = self.load(mitigation.remedy.as_ref())?;
         let mut script = self.starting_state().begin_trial(settings);
         push_actions(&mut script, &mitigation.in_advance);
 
@@ -159,9 +168,8 @@ impl WhatifQuestion<'_> {
             script.push(Step::wait(ceil_secs(extent.last_end + times.failover_wait)));
         }
 
-        // Wait for temporary faults to end before evaluating the outcome.
-        let horizon = ceil_secs(extent.last_end + times.horizon);
-        let mut plan = self.finish_script(script, &mitigation.after_fault, horizon)?;
+        let mut plan =
+            self.finish_script(script, &mitigation.after_fault, ceil_secs(extent.last_end))?;
         simultaneous::make_simultaneous(&mut plan);
         Ok(plan)
     }
@@ -171,21 +179,21 @@ impl WhatifQuestion<'_> {
         &self,
         mut script: ScriptBuilder,
         actions: &[Action],
-        horizon: Span,
+        pending: Span,
     ) -> Result<Plan, Box<Rejected>> {
-        let rejected = match remedy::build_script(script.clone(), actions, horizon) {
+        let rejected = match remedy::build_script(script.clone(), actions, pending) {
             Ok(plan) => return Ok(plan),
             Err(rejected) => rejected,
         };
 
         // Some targets may just be down already. If not, the first error stands.
         script.plan.strict = false;
-        let plan = remedy::build_script(script, actions, horizon).ok().and_then(without_down_nodes);
+        let plan = remedy::build_script(script, actions, pending).ok().and_then(without_down_nodes);
         plan.ok_or_else(|| hints::add_hints(self, rejected))
     }
 
     /// Returns the scenario without its nodes and its script.
-    fn scenario_header(&self) -> ScenarioFile {
+    pub(super) fn scenario_header(&self) -> ScenarioFile {
         // The clients only serve to count lost writes, so they do not retry.
         let rate = self.rate.unwrap_or(RATE);
         let clients = CLIENTS.min(rate);
@@ -256,28 +264,19 @@ pub(super) struct WaitTimes {
     pub(super) partition: Span,
     /// The time to wait for an automatic failover before applying a mitigation.
     failover_wait: Span,
-    /// The latest time at which a failover is still expected, allowing for two failed elections.
-    horizon: Span,
 }
 
 impl WaitTimes {
     pub(super) fn of(plan: &Plan) -> WaitTimes {
-        let timeout = node_timeout(plan);
+        let timeout = plan.longest_node_timeout();
         // A remedy must not find the servers that the faults restart still saving or loading.
         let data = super::data::largest(plan).ballast;
         let restart = data.save_time() + data.load_time();
         WaitTimes {
             partition: ceil_secs(timeout.times(2) + Span::secs(2)),
             failover_wait: ceil_secs(timeout.times(2) + Span::secs(10) + restart),
-            horizon: ceil_secs(timeout.times(6) + Span::secs(20)),
         }
     }
-}
-
-/// Returns the longest node timeout in the cluster.
-pub(crate) fn node_timeout(plan: &Plan) -> Span {
-    let timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.0);
-    Span::millis(timeouts.max().unwrap_or_default().unsigned_abs())
 }
 
 /// Returns the time at which a partition is healed, if the faults leave it open.

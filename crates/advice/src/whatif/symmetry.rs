@@ -2,13 +2,14 @@
 //!
 //! Two faults on the same cluster are equivalent if some renumbering of the shards and of the
 //! replicas within each shard turns one into the other. The renumbering must preserve each node's
-//! role, its starting state, its data, its `nofailover` flag and its part in every fault step, as well
-//! as the number of slots of each shard to within rounding. Addresses, IDs and epochs may differ:
-//! they only break ties, which the seeds vary anyway.
+//! role, its class, its starting state and its part in every fault step, as well as the number of slots
+//! of each shard to within rounding. Addresses, IDs and epochs may differ: they only break ties, which
+//! the seeds vary anyway.
 
 use crate::start::StartingState;
-use crate::trial::{FinalNodeState, Trial, TrialRun};
 use crate::whatif::faults;
+use sim_analysis::equivalence::canonical_members;
+use sim_analysis::trial::{FinalNodeState, Outcome, Outcomes};
 use sim_core::SharedSort;
 use sim_engine::{Fault, NodeNo};
 use sim_scenario::listing::Disconnection;
@@ -21,10 +22,7 @@ struct NodeSignature {
     /// For each group of nodes that a fault step names, whether this node is in it.
     groups: Vec<bool>,
     is_absent: bool,
-    nofailover: bool,
-    has_aof: bool,
-    /// The size, the two speeds and the write rate.
-    data: (u64, u64, u64, Option<u64>),
+    class: usize,
     disconnection: Option<Disconnection>,
 }
 
@@ -69,7 +67,11 @@ fn loses_files(fault: &Fault) -> bool {
 
 /// Returns the part of each node in the faults, by node number, or `None` if the faults may depend
 /// on more than that.
-fn node_signatures(plan: &Plan, start: &StartingState) -> Option<Vec<NodeSignature>> {
+fn node_signatures(
+    plan: &Plan,
+    start: &StartingState,
+    classes: &[usize],
+) -> Option<Vec<NodeSignature>> {
     let mut all_groups = Vec::new();
     for planned in faults::steps(plan) {
         if planned.has_runtime_placeholders {
@@ -82,14 +84,7 @@ fn node_signatures(plan: &Plan, start: &StartingState) -> Option<Vec<NodeSignatu
     let signatures = (0..).map(NodeNo).zip(&plan.nodes).map(|(node, planned)| NodeSignature {
         groups: all_groups.iter().map(|group| group.contains(&node)).collect(),
         is_absent: absent.contains(&node),
-        nofailover: planned.config.replica_no_failover,
-        has_aof: planned.config.appendonly,
-        data: (
-            planned.data.ballast.bytes,
-            planned.data.ballast.save_speed,
-            planned.data.ballast.load_speed,
-            planned.data.writes,
-        ),
+        class: classes[node.index()],
         disconnection: start.disconnection(planned.address),
     });
     Some(signatures.collect())
@@ -123,17 +118,19 @@ impl Renumbering {
     }
 
     /// Renumbers the shards and nodes of a run, so that it becomes a run of `plan`.
-    fn apply(&self, run: &TrialRun, plan: &Plan) -> TrialRun {
-        // Every field is listed, so that a new one cannot be overlooked. The pod events are copied
-        // as they are, with the node numbers of the simulated run.
-        let TrialRun {
+    fn apply(&self, run: &Outcome, plan: &Plan) -> Outcome {
+        // Every field is listed, so that a new one cannot be overlooked. The pod events and the
+        // recovery are copied as they are, with the node numbers of the simulated run.
+        let Outcome {
             shards,
             down,
             nodes,
             down_periods,
+            recovery: _,
             heals: _,
             pods: _,
             lost_writes: _,
+            acknowledged_writes: _,
             has_sampled_writes: _,
             started_healthy: _,
             partitions_clients: _,
@@ -147,10 +144,6 @@ impl Renumbering {
             .iter()
             .map(|(since, absent)| (*since, self.sorted_nodes(absent)))
             .collect();
-        for heal in &mut renumbered.heals {
-            heal.cut_off = self.sorted_nodes(&heal.cut_off);
-            heal.unreachable_nodes = self.sorted_nodes(&heal.unreachable_nodes);
-        }
 
         for (outcome, &index) in shards.iter().zip(&self.shards) {
             let shard = &mut renumbered.shards[index];
@@ -177,16 +170,19 @@ impl CanonicalForm {
     /// Describes the shards by how the faults affect their nodes, in a sorted order, so that plans
     /// which differ only in node numbering can share one simulation.
     ///
-    /// Returns `None` if the faults are of a kind whose equivalence cannot be established.
-    pub(super) fn of(plan: &Plan, start: &StartingState) -> Option<CanonicalForm> {
-        let node_parts = node_signatures(plan, start)?;
+    /// `classes` is indexed by node number. Returns `None` if the faults are of a kind whose equivalence
+    /// cannot be established.
+    pub(super) fn of(
+        plan: &Plan,
+        start: &StartingState,
+        classes: &[usize],
+    ) -> Option<CanonicalForm> {
+        let node_parts = node_signatures(plan, start, classes)?;
 
         let mut shards = Vec::new();
         for (index, master) in plan.masters.iter().enumerate() {
-            let mut nodes = master.replicas.clone();
-            nodes.shared_sort_by_key(|node| &node_parts[node.index()]);
-            nodes.insert(0, master.node);
-            let signatures = nodes.iter().map(|node| node_parts[node.index()].clone()).collect();
+            let signature = |node: NodeNo| node_parts[node.index()].clone();
+            let (nodes, signatures) = canonical_members(master.node, &master.replicas, signature);
             shards.push(CanonicalShard { index, slots: master.slots.len(), signatures, nodes });
         }
         shards.shared_sort_by(|a, b| (&a.signatures, a.slots).cmp(&(&b.signatures, b.slots)));
@@ -205,8 +201,13 @@ impl CanonicalForm {
     }
 
     /// Converts the results of this form's faults into those of `other`'s equivalent faults, whose
-    /// scenario is `plan`.
-    pub(super) fn translate(&self, trial: &Trial, other: &CanonicalForm, plan: &Plan) -> Trial {
+    /// scenario is `plan`. Also returns the node of `plan` that each simulated one stands for.
+    pub(super) fn translate(
+        &self,
+        trial: &Outcomes,
+        other: &CanonicalForm,
+        plan: &Plan,
+    ) -> (Outcomes, Vec<NodeNo>) {
         let mut renumbering =
             Renumbering { shards: vec![0; self.0.len()], nodes: vec![NodeNo(0); plan.nodes.len()] };
         for (from, to) in self.0.iter().zip(&other.0) {
@@ -216,6 +217,7 @@ impl CanonicalForm {
             }
         }
 
-        Trial { results: trial.results().iter().map(|run| renumbering.apply(run, plan)).collect() }
+        let results = trial.results().iter().map(|run| renumbering.apply(run, plan)).collect();
+        (Outcomes { results }, renumbering.nodes)
     }
 }

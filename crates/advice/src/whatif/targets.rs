@@ -1,8 +1,12 @@
 //! Expands `each host`, `each zone` and `each master` into one case per target.
 
+use std::net::IpAddr;
+
 use crate::whatif::question::Mitigation;
 use crate::whatif::{TrialRunner, WhatifQuestion};
+use sim_analysis::domains::{DomainKind, FailureDomain};
 use sim_core::Span;
+use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::ListedNode;
 use sim_scenario::step::{ProcessAction, Step};
 
@@ -95,12 +99,14 @@ impl WhatifQuestion<'_> {
     }
 
     /// Returns one case for each target of the given kind.
-    #[must_use]
-    pub fn cases(&self, kind: TargetKind) -> Vec<Case> {
+    ///
+    /// # Errors
+    /// Fails if the settings are invalid.
+    pub fn cases(&self, kind: TargetKind) -> Result<Vec<Case>, Box<Rejected>> {
         let names = match kind {
             TargetKind::Master => self.running_masters().map(ListedNode::display_name).collect(),
-            TargetKind::Host => self.cluster.machines(),
-            TargetKind::Zone => self.cluster.zones(),
+            TargetKind::Host => self.domain_names(DomainKind::Host)?,
+            TargetKind::Zone => self.domain_names(DomainKind::Zone)?,
         };
 
         let templates = Vec::from_iter(self.faults.iter().map(|text| FaultTemplate::parse(text)));
@@ -114,7 +120,16 @@ impl WhatifQuestion<'_> {
             let faults = templates.iter().map(|template| template.fill(kind, &target)).collect();
             cases.push(Case { name, faults });
         }
-        cases
+        Ok(cases)
+    }
+
+    /// Returns names in alphabetical order, followed by IP addresses in numerical order.
+    fn domain_names(&self, kind: DomainKind) -> Result<Vec<String>, Box<Rejected>> {
+        let plan = self.cluster_plan()?;
+        let domains = FailureDomain::all(&Vec::from_iter(plan.roster.members()), kind, &plan);
+        let mut names = Vec::from_iter(domains.into_iter().map(|domain| domain.name));
+        names.sort_by_cached_key(|name| name.parse::<IpAddr>().ok());
+        Ok(names)
     }
 
     fn running_masters(&self) -> impl Iterator<Item = &ListedNode> {

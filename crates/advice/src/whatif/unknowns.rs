@@ -1,8 +1,8 @@
 //! Repeats a prediction at the ends of the facts that the input does not show.
 
 use crate::remedy::master_access;
-use crate::trial::{self, SortedSample, TrialRun, TrialRunner};
 use crate::whatif::{Case, FaultOutcome, Prediction, WhatifQuestion, pods};
+use sim_analysis::trial::{self, Outcome, SortedSample, TrialRunner};
 use sim_analysis::unknowns::{self, End, Reach, Variant};
 use sim_core::Span;
 use sim_scenario::plan::Plan;
@@ -48,9 +48,9 @@ impl Harm {
     ];
 
     /// A greater loss of data includes the lesser ones.
-    fn occurs_in(self, run: &TrialRun, plan: &Plan) -> bool {
+    fn occurs_in(self, run: &Outcome, plan: &Plan) -> bool {
         match self {
-            Harm::ResyncLoop => run.nodes.iter().any(|node| node.phases.loop_limit.is_some()),
+            Harm::ResyncLoop => !run.recovery.resync_loops.is_empty(),
             Harm::Stall => pods::has_stalled(run),
             Harm::LostWrites => {
                 let shards = plan.masters.len() as u64;

@@ -2,6 +2,7 @@
 
 pub mod cause;
 mod data_loss;
+pub mod domain_table;
 mod invariants;
 mod lesson;
 mod lost_keys;

@@ -43,14 +43,14 @@ pub(super) enum CliOutcome {
     Piped,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct RunningClis {
     /// Oldest first.
     running: Vec<RunningCli>,
     delayed_count: u32,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct RunningCli {
     job: Job,
     target: Option<NodeNo>,

@@ -58,7 +58,13 @@ impl DisplayNames {
     /// Returns the names with their prefix, for a report that does not state it.
     #[must_use]
     pub fn with_prefix(directory: &NodeDirectory) -> DisplayNames {
-        DisplayNames { names: directory.names(), prefix: String::new() }
+        DisplayNames::new(directory.names())
+    }
+
+    /// Returns the given names, in the order of the node numbers.
+    #[must_use]
+    pub fn new(names: Vec<String>) -> DisplayNames {
+        DisplayNames { names, prefix: String::new() }
     }
 
     #[must_use]

@@ -28,7 +28,7 @@ pub struct KeySample {
 }
 
 /// A command argument that may be a key, with its last value on each node.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct PossibleKey {
     text: String,
     values: Vec<Option<String>>,
@@ -67,7 +67,7 @@ impl PendingReads {
 }
 
 /// Samples the values of candidate keys.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct KeySampler {
     /// The candidates by number, which is the order in which they were added.
     candidates: BTreeMap<usize, PossibleKey>,

@@ -26,6 +26,8 @@ mod key_samples;
 mod observation;
 mod observed;
 mod operations;
+mod outage_reason;
+mod outage_recorder;
 mod pending_pings;
 pub(crate) mod phases;
 pub(crate) mod playback;
@@ -34,7 +36,6 @@ mod recorder;
 mod report_index;
 mod rescheduling;
 mod row;
-mod service_recorder;
 mod service_snapshot;
 pub mod service_text;
 mod shard;
@@ -59,6 +60,8 @@ pub use crate::trace::in_flight::InFlight;
 pub use crate::trace::key_samples::KeySample;
 pub use crate::trace::observation::{AbortStatus, Observation};
 pub use crate::trace::observed::{ObservedTrace, ScriptEntry, ScriptLog};
+pub use crate::trace::outage_reason::OutageReason;
+pub use crate::trace::outage_recorder::OutageRecorder;
 pub use crate::trace::phases::{Outage, OutagePhase, PhaseKind};
 pub use crate::trace::playback::{
     ElectionProgress, PeerHealth, Playback, ShardService, describe_exit,
@@ -66,10 +69,9 @@ pub use crate::trace::playback::{
 pub use crate::trace::quorum::Quorum;
 pub use crate::trace::rescheduling::Rescheduling;
 pub use crate::trace::row::Occupant;
-pub use crate::trace::service_recorder::ServiceRecorder;
 pub use crate::trace::service_snapshot::{ServiceSnapshot, ShardState};
 pub use crate::trace::shard::QuorumCount;
-pub use crate::trace::tasks::{SyncSetback, TaskPeriod};
+pub use crate::trace::tasks::{Overflow, SyncSetback, TaskPeriod};
 pub use crate::trace::timeline::{
     MasterCount, RowContent, Shard, StartKind, StopCause, Timeline, TimelineRow,
 };
@@ -395,6 +397,12 @@ impl<'a> Trace<'a> {
         let all = &self.failures.failovers;
         let earlier = &all[..all.partition_point(|failover| failover.at <= to)];
         &earlier[earlier.partition_point(|failover| failover.at < from)..]
+    }
+
+    /// Returns the resyncs that still loop at the end of the run.
+    pub(crate) fn resync_loops(&self) -> Vec<Overflow> {
+        let open = self.tasks.overflows.iter().filter(|overflow| overflow.end.is_none());
+        open.filter(|overflow| overflow.drops.len() > 1).cloned().collect()
     }
 
     fn dual_master_periods(&self) -> &[DualMasterPeriod] {

@@ -29,7 +29,7 @@ use sim_scenario::plan::{Plan, PlannedStep};
 const PERIOD: Span = Span::millis(100);
 
 /// An observer that collects the events of a run.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Recorder {
     /// The programs that the nodes ran, unless they were simulated.
     pub(super) real_servers: Option<String>,
@@ -69,6 +69,13 @@ impl Recorder {
         let writes =
             plan.steps.iter().any(|planned| planned.step.may_write()).then(WriteLog::default);
         Recorder { awaited_nodes, records_rejections, address_watch, writes, ..Recorder::default() }
+    }
+
+    /// Records the nodes that still use a peer's old address. No notice reports that.
+    pub(super) fn scan_addresses(&mut self, world: &World) {
+        for kind in self.address_watch.scan(world) {
+            self.record_external_event(world.now(), kind);
+        }
     }
 
     /// Updates the records that are kept beside the events.
@@ -416,10 +423,7 @@ impl SinkHooks for ScriptRecorder<'_> {
             }
         }
 
-        let stale_addresses = self.recorder.borrow_mut().address_watch.scan(world);
-        for kind in stale_addresses {
-            self.recorder.borrow_mut().record_external_event(now, kind);
-        }
+        self.recorder.borrow_mut().scan_addresses(world);
 
         // A condition is evaluated whenever it may have changed, but a query only once per period.
         let holds = if let Some(condition) = &self.options.condition {

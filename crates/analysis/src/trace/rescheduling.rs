@@ -17,13 +17,13 @@ pub struct Rescheduling {
     pub(super) is_later: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct PendingElection {
     original: usize,
     due: Time,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Reschedulings {
     pending: BTreeMap<NodeNo, PendingElection>,
     pub(super) by_event: BTreeMap<usize, Rescheduling>,

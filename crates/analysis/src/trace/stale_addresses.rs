@@ -20,7 +20,7 @@ const PERIOD: Span = Span::millis(100);
 type AddressOccupant = Option<NodeNo>;
 
 /// Scans node tables for stale peer addresses.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct AddressWatch {
     /// The initial address of each node.
     initial_addresses: Vec<SocketAddr>,
@@ -31,7 +31,7 @@ pub(super) struct AddressWatch {
     last_scan: Time,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct StaleAddress {
     since: Time,
     occupant: AddressOccupant,

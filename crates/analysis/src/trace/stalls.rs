@@ -14,7 +14,7 @@ pub(super) struct Stall {
     pub(super) to: Option<Time>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct StallLog {
     pub(super) stalls: BTreeMap<NodeNo, Vec<Stall>>,
     /// The messages that were dropped or held, in chronological order.

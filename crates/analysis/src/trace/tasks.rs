@@ -43,9 +43,9 @@ pub(crate) struct ResyncLoad {
 /// The disconnections of a replica for exceeding its output buffer limit, without a lasting sync in
 /// between. More than one make a resync loop.
 #[derive(Debug, Clone)]
-pub(crate) struct Overflow {
-    pub(crate) replica: NodeNo,
-    pub(crate) master: NodeNo,
+pub struct Overflow {
+    pub replica: NodeNo,
+    pub master: NodeNo,
     /// The limit of the latest disconnection.
     pub(crate) limit: ExceededLimit,
     /// The indices of the disconnections.

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::mem::take;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::rc::Rc;
 
@@ -12,16 +13,17 @@ use crate::base::topology::Topology;
 use crate::trial;
 use crate::trial::differences::DifferenceNames;
 use crate::trial::promise::failed_step;
+use sim_analysis::trace::OutageRecorder;
 use sim_core::{Ids, Seed, SlotSet, Span, Time};
 use sim_engine::{
-    DataEvidence, Downtime, NodeNo, Observer, ServiceLog, Simulation, Subscription, WorkloadDriver,
-    World, WorldRecord,
+    DataEvidence, Downtime, NodeNo, Observer, Simulation, Subscription, WorkloadDriver, World,
+    WorldRecord,
 };
 use sim_node::config::Config;
 use sim_runner::interpreter::ClusterView;
 use sim_runner::{
-    FailedStep, Options, Record, RecordEvent, Sampler, Sink, SinkHooks, StepProgress, Summary,
-    WorldView,
+    FailedStep, Options, Record, RecordEvent, Sampler, ScriptStatus, Sink, SinkHooks, StepProgress,
+    Summary, WorldView,
 };
 use sim_scenario::NodeDirectory;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -47,13 +49,15 @@ pub(crate) struct ProcedureDryRun {
 #[derive(Debug)]
 pub(crate) struct RunHarm {
     pub(crate) longest_outage: Option<RunOutage>,
+    /// The longest outage of a client that switches masters at once.
+    pub(crate) switching_outage: Span,
     pub(crate) has_keys: bool,
     pub(crate) lost_keys: usize,
     /// The acknowledged writes that workloads have lost.
     pub(crate) lost_writes: usize,
 }
 
-/// A period in which some slots are not served.
+/// A period in which some slots are not served on the majority side.
 #[derive(Debug)]
 pub(crate) struct RunOutage {
     pub(crate) length: Span,
@@ -159,7 +163,11 @@ impl ProcedureDryRun {
     pub(crate) fn run(plan: &Plan, seed: u64) -> ProcedureDryRun {
         let options = Options { seed: Some(Seed(seed)), without_logs: true, ..Options::default() };
         let mut log = RunLog::default();
-        let observer = Rc::new(RefCell::new(DryRunObserver::default()));
+        let observer = Rc::new(RefCell::new(DryRunObserver {
+            outages: OutageRecorder::new(plan),
+            moved: MovedSlots::default(),
+            histories: NodeHistories::default(),
+        }));
         let mut sampler =
             StateSampler { roster: &plan.roster, next_sample_at: Time::ZERO, samples: Vec::new() };
         let finished = sim_runner::run_sampled(
@@ -180,12 +188,15 @@ impl ProcedureDryRun {
             }
         }
 
-        let DryRunObserver { service, moved, histories } = observer.take();
-        let downtime = service.clients(finished.world.now()).downtime();
-        let outages = downtime.filter(|period| period.service.served_by.is_none());
+        let DryRunObserver { outages, moved, histories } = &mut *observer.borrow_mut();
+        let service = outages.clone().into_trace(plan, finished.world.now()).service;
+        let outages = service.majority_history().downtime();
+        let unserved = service.clients.downtime().filter(|it| it.service.served_by.is_none());
         let data = finished.world.data_record();
         let harm = RunHarm {
             longest_outage: RunOutage::longest(&outages, &clock),
+            switching_outage: RunOutage::longest(&unserved, &clock)
+                .map_or(Span::ZERO, |it| it.length),
             has_keys: data.evidence != DataEvidence::NoKeys,
             lost_keys: data.lost().len(),
             lost_writes: lost_writes.values().sum(),
@@ -195,9 +206,9 @@ impl ProcedureDryRun {
             seed,
             failed_step: failed_step_index(plan, &finished.summary),
             layouts,
-            final_cluster: FinalCluster::of(&finished.world, plan, histories),
+            final_cluster: FinalCluster::of(&finished.world, plan, take(histories)),
             harm,
-            moved_slots: moved.slots,
+            moved_slots: take(&mut moved.slots),
             unchecked_failures: failed_steps,
             differences: DifferenceNames::of(plan, &finished.world),
         }
@@ -300,7 +311,7 @@ impl Sampler for StateSampler<'_> {
         SAMPLE_INTERVAL
     }
 
-    fn sample(&mut self, simulation: &mut Simulation, _: bool) -> ControlFlow<()> {
+    fn sample(&mut self, simulation: &mut Simulation, _: &dyn ScriptStatus) -> ControlFlow<()> {
         let now = simulation.now();
         if now < self.next_sample_at {
             return ControlFlow::Continue(());
@@ -320,16 +331,15 @@ impl Sampler for StateSampler<'_> {
 }
 
 /// An observer of the service, the slots and the nodes, which also makes the world follow the keys.
-#[derive(Default)]
 struct DryRunObserver {
-    service: ServiceLog,
+    outages: OutageRecorder,
     moved: MovedSlots,
     histories: NodeHistories,
 }
 
 impl Observer for DryRunObserver {
     fn subscription(&self) -> Subscription {
-        let of_slots = self.service.subscription().union(self.moved.subscription());
+        let of_slots = self.outages.subscription().union(self.moved.subscription());
         of_slots.union(self.histories.subscription())
     }
 
@@ -338,7 +348,7 @@ impl Observer for DryRunObserver {
     }
 
     fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
-        self.service.record(record, ids);
+        self.outages.record(record, ids);
         self.moved.record(record, ids);
         self.histories.record(record, ids);
     }

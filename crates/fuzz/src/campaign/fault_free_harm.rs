@@ -17,6 +17,9 @@ use sim_scenario::plan::Plan;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FaultFreeHarm {
     pub(crate) longest_outage_us: u64,
+    /// The same for a client that switches masters at once.
+    #[serde(default)]
+    pub(crate) switching_outage_us: u64,
     /// Whether there were any keys to lose.
     pub(crate) has_keys: bool,
     pub(crate) loss: Option<FaultFreeLoss>,
@@ -79,6 +82,7 @@ impl FaultFreeHarm {
     ) -> FaultFreeHarm {
         let outages = dry_runs.iter().filter_map(|run| run.harm.longest_outage.as_ref());
         let longest = outages.max_by_key(|outage| outage.length);
+        let switching = dry_runs.iter().map(|run| run.harm.switching_outage.0);
         let line_of = |step| FailedLine::of(base, lines, step, 0, 0).line;
         let is_long =
             |outage: &&RunOutage| outage.length > base.timeout || outage.last_step.is_none();
@@ -90,6 +94,7 @@ impl FaultFreeHarm {
 
         FaultFreeHarm {
             longest_outage_us: longest.map_or(0, |outage| outage.length.0),
+            switching_outage_us: switching.max().unwrap_or(0),
             has_keys: dry_runs.iter().any(|run| run.harm.has_keys),
             loss: worst_loss(plan, dry_runs, base, lines),
             long_outage,

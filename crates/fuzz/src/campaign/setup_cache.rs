@@ -56,7 +56,7 @@ pub(super) fn run_from_cached_setup(settings: ScenarioFile, plan: &Plan) -> Opti
             return Some(checkpoint.run_and_audit(plan, end));
         }
         cache.truncate(ENTRIES_MAX - 1);
-        let checkpoint = Checkpoint::start(plan)?.run_to(plan, end)?;
+        let checkpoint = Checkpoint::start_with_service(plan)?.run_to(plan, end)?;
         let trial = checkpoint.run_and_audit(plan, end);
         cache.push_front((setup, checkpoint));
         Some(trial)

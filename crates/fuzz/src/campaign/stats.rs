@@ -55,7 +55,7 @@ pub struct CampaignStats {
     #[serde(default)]
     #[serde(rename = "reached")]
     pub coverage: BTreeMap<CoveragePoint, u64>,
-    /// `None` in older campaigns. See [`CampaignStats::blind_spots`].
+    /// `None` until a test case has run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "unobserved")]
     pub recorded_blind_spots: Option<BlindSpots>,
@@ -124,7 +124,13 @@ pub struct SurvivalCaseResult {
     pub(crate) clients: Option<ClientImpact>,
     /// Whether some slot is not served at the end.
     pub(crate) is_down: bool,
-    /// Whether no master serves some slot at the moment when a partial cut heals.
+    /// Whether the cluster may still have recovered from that by itself.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_undecided: bool,
+    /// The slots that are down at the end, or else for most of the longest outage. Older campaigns lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) slots_down: Option<u16>,
+    /// Whether the majority side has an outage at the moment when a partial cut heals.
     #[serde(default)]
     #[serde(rename = "awaits_heal")]
     pub(crate) is_down_at_heal: bool,
@@ -132,7 +138,7 @@ pub struct SurvivalCaseResult {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "redis_cli_hangs")]
     pub(crate) has_cli_hang: bool,
-    /// The longest time for which no master served some slot. Older campaigns lack it.
+    /// The longest outage on the majority side. Older campaigns lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) longest_downtime_ms: Option<u64>,
     /// Whether the figures leave out an outage or a loss from before the fault.
@@ -146,6 +152,12 @@ pub struct SurvivalCaseResult {
     /// A replica that has not synced by the end. Only the test case of a restart has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unsynced_replica: Option<UnsyncedReplica>,
+}
+
+impl SurvivalCaseResult {
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.is_down && !self.is_undecided
+    }
 }
 
 /// The numbers of test cases in which a promise held and failed. The others did not test it.
@@ -315,14 +327,7 @@ impl CampaignStats {
     /// Returns the parts of the protocol for which a count of zero proves nothing.
     #[must_use]
     pub(crate) fn blind_spots(&self) -> BlindSpots {
-        if let Some(spots) = &self.recorded_blind_spots {
-            return spots.clone();
-        }
-        // Older campaigns on real servers have results, but no decisions.
-        if self.coverage.is_empty() && !self.invariant_checks.is_empty() {
-            return BlindSpots::whole_protocol();
-        }
-        BlindSpots::default()
+        self.recorded_blind_spots.clone().unwrap_or_default()
     }
 
     /// Returns the invariants that no test case exercised.

@@ -6,13 +6,17 @@ use crate::campaign::script::unshrunk_case;
 use crate::campaign::stats::{CampaignStats, SurvivalCaseResult};
 use crate::campaign::{Campaign, setup_cache};
 use crate::causes;
+use crate::exhaustive::domains::name_in_same_faults;
 use crate::exhaustive::survival::{SurvivalFaultKind, SurvivalSearch};
 use crate::exhaustive::{InvalidSearch, PartitionShape, SurvivalOptions};
 use crate::shrink::ShrunkCase;
+use crate::trial::replicas::UnsyncedReplica;
 use crate::trial::signature::Signature;
 use crate::trial::{self, ClientImpact, LoggedTrial, PhaseProgress, promise};
-use sim_analysis::placement::OutageReason;
+use sim_analysis::placement::Shortage;
+use sim_analysis::trial::RunEnd;
 use sim_core::{Seed, Time};
+use sim_engine::Downtime;
 use sim_scenario::ScenarioFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
@@ -149,8 +153,9 @@ impl Campaign {
         files.dedup();
         for file in files {
             let is_fault = |_, line: &str| line.starts_with("after ");
-            let file =
-                domain.and_then(|domain| domain.rewrite_faults(&file, is_fault)).unwrap_or(file);
+            let file = domain
+                .and_then(|domain| name_in_same_faults(domain, &file, is_fault))
+                .unwrap_or(file);
             let plan = trial::load(&file).ok()?;
             if let Some(replay) =
                 promise::find_failing_run(&plan, target, &trial::full_run_options())
@@ -171,60 +176,80 @@ impl Campaign {
         stats: &mut CampaignStats,
     ) {
         let Some(survival) = self.profile.survival() else { return };
-        let report = &trial.result.report;
-        let downtime = report.downtime();
-        let mut on_all_nodes =
-            downtime.filter(|period| period.service.served_by.is_none()).intervals();
+        let downtime = &trial.majority_downtime;
+        let mut outages = downtime.intervals();
 
         // Outages and losses that the setup steps cause must not be attributed to the fault.
         let start = trial.schedule_start.unwrap_or(Time::ZERO);
         let clients = ClientImpact::since(start, &trial.workloads, plan);
-        let has_harm_before_fault = on_all_nodes.iter().any(|&(_, to)| to <= start)
+        let has_harm_before_fault = outages.iter().any(|&(_, to)| to <= start)
             || clients != ClientImpact::since(Time::ZERO, &trial.workloads, plan);
-        on_all_nodes.retain(|&(_, to)| to > start);
+        outages.retain(|&(_, to)| to > start);
 
         let is_partial_cut = survival.loss(seed).kind.partial_shape().is_some();
         let is_restart = survival.loss(seed).kind == SurvivalFaultKind::Restart;
         let heal = trial.last_fault_at;
-        let is_down_at_heal = on_all_nodes.iter().any(|&(from, to)| from < heal && heal <= to);
-        let longest = on_all_nodes.iter().map(|&(from, to)| to.since(from)).max();
+        let is_down_at_heal = outages.iter().any(|&(from, to)| from < heal && heal <= to);
+        let longest = outages.iter().map(|&(from, to)| to.since(from)).max();
+
+        // The clients of a domain's loss are on the other side, even if the majority is not.
+        let is_down = trial.result.report.harm().is_down;
+        let resync_loop = trial.recovery.resync_loops.first();
+        let looping_replica =
+            resync_loop.map(|resync_loop| UnsyncedReplica::of_loop(resync_loop, plan));
+
         let result = SurvivalCaseResult {
             promises: stats.promises.clone(),
             clients,
-            is_down: report.harm().is_down,
+            is_down,
+            is_undecided: is_down && trial.recovery.end == RunEnd::OutOfTime,
+            slots_down: Some(count_slots_down(&downtime.filter(|period| period.to > start))),
             is_down_at_heal: is_partial_cut && is_down_at_heal,
             has_cli_hang: trial.has_cli_hang,
             longest_downtime_ms: Some(longest.unwrap_or_default().as_millis()),
             has_harm_before_fault,
-            was_down_before_fault: on_all_nodes.iter().any(|&(from, _)| from < start),
-            unsynced_replica: trial
-                .unsynced_replica
-                .clone()
+            was_down_before_fault: outages.iter().any(|&(from, _)| from < start),
+            unsynced_replica: looping_replica
+                .or_else(|| trial.unsynced_replica.clone())
                 .filter(|_| is_restart && !trial.result.is_aborted()),
         };
         stats.case_results.insert(seed.0, result);
     }
 
-    /// Returns what the cluster lacks after the loss in a test case, if that explains `failure`.
-    pub(crate) fn shortage(
+    /// Returns true if the placement of the nodes accounts for `failure` in the test case of a loss.
+    pub(crate) fn is_caused_by_layout(
         &self,
         stats: &CampaignStats,
         failure: &Signature,
         seed: Seed,
-    ) -> Option<&OutageReason> {
-        let stays_down = stats.case_results.get(&seed.0)?.is_down;
-        let survival = self.profile.survival()?;
+    ) -> bool {
+        let (Some(survival), Some(base)) = (self.profile.survival(), &self.base) else {
+            return false;
+        };
         let loss = survival.loss(seed);
-        if !stays_down || !loss.kind.loses_domain() {
-            return None;
+        let is_stuck = stats.case_results.get(&seed.0).is_some_and(SurvivalCaseResult::is_stuck);
+        if !is_stuck || !loss.kind.loses_domain() {
+            return false;
         }
 
-        let reason = survival.domain(loss)?.outage_reason.as_ref()?;
-        let promises = self.base.as_ref()?.promise_list();
-        let promise = promises.iter().find(|promise| promise.is_violated_by(failure))?;
+        let promises = base.promise_list();
+        let Some(promise) = promises.iter().find(|promise| promise.is_violated_by(failure)) else {
+            return false;
+        };
         let counts_losses =
             promise.concerns_data && promise.coverage != PromiseCoverage::AfterRecovery;
-        let explains = !counts_losses || matches!(reason, OutageReason::NoCopy(_));
-        explains.then_some(reason)
+        let shortage = survival.layout.shortage(&loss.nodes);
+        shortage.is_some_and(|shortage| !counts_losses || shortage == Shortage::NoCopy)
     }
+}
+
+/// Counts the slots that are down at the end, or else those that are down at least half as long as any.
+fn count_slots_down(downtime: &Downtime) -> u16 {
+    if downtime.is_ongoing() {
+        return downtime.filter(|period| period.is_ongoing).slots().len();
+    }
+    let groups = downtime.by_slots();
+    let longest = groups.iter().map(|group| group.time).max().unwrap_or_default();
+    let affected = groups.iter().filter(|group| group.time.times(2) > longest);
+    affected.map(|group| group.slots.len()).sum()
 }

@@ -12,7 +12,7 @@ pub(crate) mod failing_cases;
 mod fix_effect;
 pub(crate) mod injected;
 pub(crate) mod known;
-pub(crate) mod layout;
+pub(crate) mod shortage;
 pub(crate) mod triage;
 
 use std::fmt;

@@ -422,7 +422,11 @@ fn restore(path: &Path, stored: CampaignFile) -> CampaignResult<(Campaign, Campa
             Err(error) => return Err(not_resumable_error(path, error)),
         }
     }
-    Ok((campaign, CampaignState { retired_cases, ..stored.into() }))
+    let mut state = CampaignState { retired_cases, ..stored.into() };
+    if state.has_outdated_results() {
+        migrate::convert(&mut state);
+    }
+    Ok((campaign, state))
 }
 
 fn read_settings(path: &Path) -> CampaignResult<Campaign> {

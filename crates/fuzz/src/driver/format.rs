@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::io;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::Signature;
 use crate::campaign::script::{SCRIPT_SEED, ScriptResult};
@@ -23,12 +22,11 @@ use crate::trial::harm;
 use sim_core::Version;
 use sim_engine::Harm;
 use sim_scenario::revision::MODEL_REVISION;
-use sim_scenario::{Located, ScenarioFile, without_passwords};
+use sim_scenario::{Located, ScenarioFile};
 
 /// The format version of the file, which follows the model revision. Older versions are still
 /// accepted, but their results are kept apart (see `driver::migrate`).
 pub(super) const VERSION: u32 = MODEL_REVISION + 5;
-const LAST_WITH_PASSWORDS: u32 = 14;
 
 /// The serialised form of [`CampaignState`].
 #[derive(Serialize, Deserialize)]
@@ -171,31 +169,17 @@ impl CampaignFile {
         if !(1..=VERSION).contains(&header.format_version) {
             return Err(format!("its format version {} is not supported", header.format_version));
         }
-        if header.format_version > LAST_WITH_PASSWORDS {
+        if header.format_version > migrate::LAST_FORMAT_WITH_PASSWORDS {
             return serde_json::from_str(text).map_err(|error| error.to_string());
         }
 
         let mut stored = serde_json::from_str(text).map_err(|error| error.to_string())?;
-        hide_passwords(&mut stored);
+        migrate::hide_passwords(&mut stored);
         serde_json::from_value(stored).map_err(|error| error.to_string())
     }
 
     pub(super) fn to_json(&self) -> io::Result<String> {
         Ok(serde_json::to_string(self)?)
-    }
-}
-
-/// Replaces the passwords of every scenario in a stored campaign, so that no new report has them.
-fn hide_passwords(stored: &mut Value) {
-    match stored {
-        Value::String(text) if text.contains("[script]\n") => {
-            if let Ok(hidden) = without_passwords(text) {
-                *text = hidden;
-            }
-        }
-        Value::Array(entries) => entries.iter_mut().for_each(hide_passwords),
-        Value::Object(fields) => fields.values_mut().for_each(hide_passwords),
-        _ => {}
     }
 }
 

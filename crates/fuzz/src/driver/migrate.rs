@@ -16,19 +16,22 @@
 //! The format does not imply the generator, because releases up to 0.1.0 kept the generator of a
 //! campaign when they resumed it.
 
+use serde_json::Value;
+
 use crate::Signature;
 use crate::base::BaseScenario;
 use crate::base::script::LineRole;
+use crate::campaign::Campaign;
+use crate::campaign::stats::CampaignStats;
 use crate::campaign::verdict::CampaignVerdict;
-use crate::campaign::{Campaign, Finding};
 use crate::causes::{self, ViolationCause};
 use crate::driver::state::CampaignState;
-use crate::exhaustive::{PartitionDuration, PartitionUnit, SearchBounds};
-use crate::faults::kind::{FaultKind, FaultKindSet};
+use crate::exhaustive::{PartitionDuration, SearchBounds};
+use crate::faults::kind::FaultKind;
 use crate::profile::{GENERATOR_REVISION, Profile};
-use crate::trial;
-use sim_core::Seed;
-use sim_scenario::ScenarioFile;
+use crate::trial::{self, BlindSpots};
+use sim_analysis::domains::DomainKind;
+use sim_scenario::{ScenarioFile, without_passwords};
 
 /// The last release that has the generators 1 to 6 and the numberings of all older formats.
 pub const LAST_RELEASE_WITH_ALL_GENERATORS: &str = "sim 0.1.0 (commit c99497dd)";
@@ -40,6 +43,8 @@ const LAST_RELEASES: [&str; GENERATOR_REVISION as usize - 1] =
 const LAST_FORMAT_WITHOUT_SHARD_SIZES: u32 = 5;
 /// The last format in which each address and hostname of a node counts as a host.
 const LAST_FORMAT_WITH_HOST_ALIASES: u32 = 10;
+
+pub(super) const LAST_FORMAT_WITH_PASSWORDS: u32 = 14;
 
 /// The note on a report of earlier results.
 pub const STORED_RESULTS_NOTE: [&str; 2] = [
@@ -79,8 +84,8 @@ impl RetiredCases {
         }
 
         let bounds = bounds?;
-        let has_hosts = bounds.unit == PartitionUnit::Host
-            || bounds.survival_units.contains(&PartitionUnit::Host);
+        let has_hosts =
+            bounds.unit == DomainKind::Host || bounds.survival_units.contains(&DomainKind::Host);
         let last_retired =
             if has_hosts { LAST_FORMAT_WITH_HOST_ALIASES } else { LAST_FORMAT_WITHOUT_SHARD_SIZES };
         (format <= last_retired).then_some(RetiredCases::Numbering(format))
@@ -211,40 +216,69 @@ pub(super) fn missing_cause(file: &ScenarioFile, signature: &Signature) -> Viola
     }
 }
 
-/// Rebuilds the findings from the cache if an earlier checker or generator produced
-/// them. Returns `None` if the results are current.
-pub(super) fn findings(state: &CampaignState) -> Option<Vec<Finding>> {
-    if !state.has_outdated_results() {
-        return None;
+/// Converts the results of an earlier format, so that they are read like the current ones.
+pub(super) fn convert(state: &mut CampaignState) {
+    // The first release stored only the shrunk test cases.
+    let cache = &mut state.shrink_cache;
+    if cache.findings.is_empty() {
+        cache.findings.extend(cache.shrunk.keys().map(|key| (key.clone(), Vec::new())));
+    }
+    convert_stats(&mut state.stats);
+}
+
+fn convert_stats(stats: &mut CampaignStats) {
+    // Early campaigns on real servers have results, but no decisions.
+    if stats.coverage.is_empty() && !stats.invariant_checks.is_empty() {
+        stats.recorded_blind_spots.get_or_insert_with(BlindSpots::whole_protocol);
     }
 
-    let cache = &state.shrink_cache;
-    let mut stored = cache.findings.clone();
-    if stored.is_empty() {
-        // The first release stored only the shrunk test cases.
-        stored.extend(cache.shrunk.keys().map(|key| (key.clone(), Vec::new())));
+    // A procedure's outages were measured for only one kind of client.
+    if let Some(harm) = stats.fault_free_runs.as_mut().and_then(|runs| runs.harm.as_mut()) {
+        harm.switching_outage_us = harm.longest_outage_us;
     }
+    if let Some(slow) = stats.existing_keys.as_mut().and_then(|keys| keys.slow_load.as_mut()) {
+        slow.switching_outage_us = slow.longest_outage_us;
+    }
+}
 
-    let mut findings: Vec<Finding> = Vec::new();
-    for (key, merged_signatures) in stored {
-        // Skip test cases for which shrinking was not attempted or has failed.
-        let Some(shrunk) = cache.shrunk.get(&key).cloned().flatten() else { continue };
-        let (signature, seed) = key;
-        let cause = shrunk.cause.clone();
-
-        // Merged shards can list a finding several times.
-        if findings.iter().any(|finding| finding.covers(&signature) && finding.cause == cause) {
-            continue;
+/// Replaces the passwords of every scenario in a stored campaign, so that no new report has them.
+pub(super) fn hide_passwords(stored: &mut Value) {
+    match stored {
+        Value::String(text) if text.contains("[script]\n") => {
+            if let Ok(hidden) = without_passwords(text) {
+                *text = hidden;
+            }
         }
-        let fault_kinds = FaultKindSet::of(&shrunk.file);
-        findings.push(Finding {
-            signature,
-            merged_signatures,
-            fault_kinds,
-            seed: Seed(seed),
-            shrunk,
-            cause,
-        });
+        Value::Array(entries) => entries.iter_mut().for_each(hide_passwords),
+        Value::Object(fields) => fields.values_mut().for_each(hide_passwords),
+        _ => {}
     }
-    Some(findings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::trial::CoveragePoint;
+    use sim_engine::Invariant;
+
+    #[test]
+    fn a_stored_campaign_without_decisions_has_not_checked_the_protocol() {
+        let mut on_server = CampaignStats {
+            case_count: 1,
+            invariant_checks: [(Invariant::Durability, 1)].into(),
+            ..CampaignStats::default()
+        };
+        let mut on_model =
+            CampaignStats { coverage: [(CoveragePoint::Elected, 1)].into(), ..on_server.clone() };
+        convert_stats(&mut on_server);
+        convert_stats(&mut on_model);
+        assert_eq!(on_model.blind_spots(), BlindSpots::default());
+        assert_eq!(on_server.blind_spots(), BlindSpots::whole_protocol());
+
+        on_server.merge(&CampaignStats {
+            recorded_blind_spots: Some(BlindSpots::default()),
+            ..on_model
+        });
+        assert_eq!(on_server.blind_spots(), BlindSpots::whole_protocol());
+    }
 }

@@ -125,15 +125,14 @@ impl CampaignRun {
         Ok(())
     }
 
-    /// Returns true if the layout of the cluster explains the first counterexample, so that none of
-    /// the candidate remedies is worth trying.
+    /// Returns true if the layout of the cluster explains the first counterexample.
     fn is_caused_by_layout(&self) -> bool {
         // The number of a retired test case now stands for another fault.
         if self.state.retired_cases.is_some() {
             return false;
         }
         let Some((signature, seed)) = self.first_broken_promise() else { return false };
-        self.campaign.shortage(&self.state.stats, &signature, Seed(seed)).is_some()
+        self.campaign.is_caused_by_layout(&self.state.stats, &signature, Seed(seed))
     }
 
     fn show_candidate_remedy(
@@ -197,7 +196,7 @@ impl CampaignRun {
         let unsynced = self.state.stats.first_unsynced_replica();
         let has_wrong_password = unsynced.is_some_and(|(_, replica)| replica.has_wrong_credentials);
         if self.first_broken_promise().is_none()
-            || self.is_caused_by_layout()
+            || (self.is_caused_by_layout() && self.campaign.layout_remedies().is_empty())
             || is_caused_by_script
             || has_wrong_password
         {

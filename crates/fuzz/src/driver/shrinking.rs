@@ -10,7 +10,6 @@ use crate::campaign::{FailingCase, Finding, ShrinkProgress};
 
 use crate::driver::directory::FindingsUpdate;
 use crate::driver::error::{CampaignError, CampaignResult};
-use crate::driver::migrate;
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{
     CampaignOutcome, CampaignRun, SAVE_INTERVAL, UnfinishedWork, time_left,
@@ -178,8 +177,8 @@ impl CampaignRun {
         limiter: &ShrinkPassLimiter,
     ) -> Vec<Finding> {
         // Results of an earlier version of the checker are reported as they were stored.
-        if let Some(stored) = migrate::findings(&self.state) {
-            return stored;
+        if self.state.has_outdated_results() {
+            return self.state.findings_as_stored();
         }
         self.state.begin_shrinking();
 

@@ -142,16 +142,37 @@ impl CampaignState {
 
     /// Returns the findings that need no further shrinking, and whether they cover all failures.
     pub fn stored_findings(&mut self, replays: &ReplayCache) -> (Vec<Finding>, bool) {
-        let (mut findings, is_complete) = match migrate::findings(self) {
-            Some(findings) => (findings, true),
-            None => {
-                self.begin_shrinking();
-                dedup::cached_findings(&self.stats, &mut self.shrink_cache)
-            }
+        let (mut findings, is_complete) = if self.has_outdated_results() {
+            (self.findings_as_stored(), true)
+        } else {
+            self.begin_shrinking();
+            dedup::cached_findings(&self.stats, &mut self.shrink_cache)
         };
         findings.splice(..0, self.script_finding());
         self.attach_evidence(&mut findings, replays);
         (findings, is_complete)
+    }
+
+    /// Returns the findings without running anything, as outdated results need.
+    pub(super) fn findings_as_stored(&self) -> Vec<Finding> {
+        let mut findings: Vec<Finding> = Vec::new();
+        for (case @ (signature, seed), merged_signatures) in &self.shrink_cache.findings {
+            // Skip test cases for which shrinking was not attempted or has failed.
+            let Some(Some(shrunk)) = self.shrink_cache.shrunk.get(case) else { continue };
+            // Merged shards can list a finding several times.
+            if findings
+                .iter()
+                .any(|finding| finding.covers(signature) && finding.cause == shrunk.cause)
+            {
+                continue;
+            }
+            let merged_signatures = merged_signatures.clone();
+            findings.push(Finding {
+                merged_signatures,
+                ..Finding::new(signature, Seed(*seed), shrunk)
+            });
+        }
+        findings
     }
 
     /// Returns the failure of the base scenario's own script.

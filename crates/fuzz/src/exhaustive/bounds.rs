@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use sim_analysis::domains::DomainKind;
 use sim_core::Span;
 
 /// The maximum number of partitions in a schedule.
@@ -18,12 +19,12 @@ pub struct SearchBounds {
     pub grids: Vec<DurationGrid>,
     pub shapes: BTreeSet<PartitionShape>,
     pub gaps: BTreeSet<PartitionGap>,
-    pub unit: PartitionUnit,
+    pub unit: DomainKind,
     /// The kinds of failure domain to lose. Unless this is empty, `shapes` are the cuts during which
     /// an outage counts, and `grids` gives the number of seeds.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "survive")]
-    pub(crate) survival_units: BTreeSet<PartitionUnit>,
+    pub(crate) survival_units: BTreeSet<DomainKind>,
     /// Whether a search of failure domains fails for a fatal fault during the script.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) fails_on_exposure: bool,
@@ -68,7 +69,7 @@ impl SearchBounds {
             grids: (1..=partitions).map(DurationGrid::default_for).collect(),
             shapes: PartitionShape::ALL.into(),
             gaps: [PartitionGap::Healed(TimeoutMultiple(0)), PartitionGap::Overlap].into(),
-            unit: PartitionUnit::Node,
+            unit: DomainKind::Node,
             survival_units: BTreeSet::new(),
             fails_on_exposure: false,
         }
@@ -76,7 +77,7 @@ impl SearchBounds {
 
     /// Returns the bounds of a search that loses each failure domain of these kinds.
     #[must_use]
-    pub(crate) fn for_survival(survival_units: BTreeSet<PartitionUnit>) -> SearchBounds {
+    pub(crate) fn for_survival(survival_units: BTreeSet<DomainKind>) -> SearchBounds {
         let durations = [PartitionDuration::For(TimeoutMultiple(5_000))].into();
         SearchBounds {
             grids: vec![DurationGrid { durations, runs_per_schedule: 3 }],
@@ -220,43 +221,6 @@ impl fmt::Display for PartitionShape {
             PartitionShape::OneWay => "one-way",
             PartitionShape::Bridged => "bridged",
         })
-    }
-}
-
-/// The smallest group of nodes that a partition separates from the others.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum PartitionUnit {
-    Node,
-    Host,
-    Zone,
-}
-
-impl PartitionUnit {
-    #[must_use]
-    pub fn singular_name(self) -> &'static str {
-        match self {
-            PartitionUnit::Node => "node",
-            PartitionUnit::Host => "host",
-            PartitionUnit::Zone => "zone",
-        }
-    }
-}
-
-impl FromStr for PartitionUnit {
-    type Err = InvalidBound;
-
-    fn from_str(text: &str) -> Result<PartitionUnit, InvalidBound> {
-        let all = [PartitionUnit::Node, PartitionUnit::Host, PartitionUnit::Zone];
-        let unit =
-            all.into_iter().find(|unit| unit.to_string() == text || unit.singular_name() == text);
-        unit.ok_or(InvalidBound("`nodes`, `hosts` or `zones`"))
-    }
-}
-
-impl fmt::Display for PartitionUnit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}s", self.singular_name())
     }
 }
 

@@ -4,15 +4,14 @@ use crate::base::BaseScenario;
 use crate::base::dry_run::FinalCluster;
 use crate::base::promises::{concerns_data, is_zero_check};
 use crate::base::script::LineRole;
-use crate::exhaustive::domains::named_groups;
 use crate::exhaustive::partial_cuts::NodeClass;
-use crate::exhaustive::symmetry::first_occurrence_indices;
+use sim_analysis::domains::named_groups;
+use sim_analysis::equivalence::{self, first_occurrence_indices};
 use sim_core::{SLOTS, Slot, SlotSet};
 use sim_engine::{ClientLibrary, NodeNo, WorkloadSettings};
-use sim_node::config::Config;
 use sim_scenario::GroupKind;
 use sim_scenario::condition::Condition;
-use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ShardData};
+use sim_scenario::plan::{Plan, PlannedStep, ShardData};
 use sim_scenario::step::Step;
 
 /// The number of keys per workload that are examined to find the shards that it writes to.
@@ -58,11 +57,6 @@ fn names_node(planned: &PlannedStep) -> bool {
     planned.has_runtime_placeholders || !is_node_agnostic(&planned.step)
 }
 
-/// Returns the settings of a node in a form that can be compared with those of other nodes.
-pub(super) fn comparable_config(node: &NodePlan) -> Config {
-    Config { port: 0, lines: Vec::new(), ..node.config.clone() }
-}
-
 /// Returns the class of each shard in `plan.masters`. The search may treat shards of one class as
 /// interchangeable.
 pub(super) fn shard_classes(plan: &Plan) -> Vec<ShardClass> {
@@ -94,8 +88,7 @@ pub(super) fn shard_classes(plan: &Plan) -> Vec<ShardClass> {
 /// Returns the class of each node for the faults of `--survive`, indexed by node number.
 pub(super) fn node_classes(base: &BaseScenario, plan: &Plan, may_merge: bool) -> Vec<NodeClass> {
     let shards = &base.topology().shards;
-    let configs = Vec::from_iter(plan.nodes.iter().map(comparable_config));
-    let settings = first_occurrence_indices(&configs);
+    let settings = equivalence::settings_classes(plan);
 
     // The size of a shard affects how many writes it loses, but not whether it fails over.
     let is_size_decisive =
@@ -141,15 +134,15 @@ pub(super) fn after_procedure(
     plan: &Plan,
 ) -> Vec<usize> {
     let zones = named_groups(plan, GroupKind::Zone);
+    let node_classes = equivalence::node_classes(plan);
     let mut traits = Vec::new();
     for node in plan.roster.all() {
         let zone = zones.iter().position(|(_, nodes)| nodes.contains(&node));
-        let clock_offset = plan.nodes[node.index()].clock_offset;
         let is_synced = end.synced_replicas.contains(&node);
         traits.push((
             classes[node.index()],
             zone,
-            clock_offset,
+            node_classes[node.index()],
             is_synced,
             end.histories.get(node),
         ));

@@ -5,15 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::exhaustive::bounds::PartitionUnit;
-use crate::exhaustive::domains::{named_groups, named_hosts};
 use crate::exhaustive::equivalence::ShardClass;
-use crate::exhaustive::symmetry::{LabelledGraph, first_occurrence_indices};
+use crate::exhaustive::symmetry::LabelledGraph;
 use crate::exhaustive::{Equivalence, equivalence};
+use sim_analysis::domains::{DomainKind, named_groups, named_hosts};
+use sim_analysis::equivalence::{first_occurrence_indices, node_classes};
 use sim_engine::{NodeNo, Site};
-use sim_node::config::Config;
 use sim_scenario::GroupKind;
-use sim_scenario::plan::{Plan, ServerChoice};
+use sim_scenario::plan::Plan;
 
 /// The nodes of a cluster and the relations between them.
 pub(super) struct ClusterLayout {
@@ -30,11 +29,7 @@ impl ClusterLayout {
     /// Describes the cluster of `plan`. `members` are the nodes that run when the faults start.
     ///
     /// Returns `None` if `unit` is a host or zone and some running node has none.
-    pub(super) fn of(
-        plan: &Plan,
-        members: &[NodeNo],
-        unit: PartitionUnit,
-    ) -> Option<ClusterLayout> {
+    pub(super) fn of(plan: &Plan, members: &[NodeNo], unit: DomainKind) -> Option<ClusterLayout> {
         let units = group_by_unit(plan, members, unit)?;
 
         // Listing the nodes shard by shard lets the search for symmetries reject candidates early.
@@ -93,10 +88,7 @@ struct NodeTraits<'a> {
     is_master: bool,
     is_running: bool,
     shard_class: &'a ShardClass,
-    config: Config,
-    clock_offset: i64,
-    nodes_conf: Option<&'a str>,
-    server: Option<&'a ServerChoice>,
+    node_class: usize,
     /// For each workload, whether its clients run at this node.
     has_clients: Vec<bool>,
 }
@@ -110,20 +102,17 @@ fn vertex_colours(plan: &Plan, vertices: &[Vertex], members: &[NodeNo]) -> Vec<u
 
     let masters = plan.masters.iter().map(|shard| shard.node);
     let classes: BTreeMap<_, _> = masters.zip(equivalence::shard_classes(plan)).collect();
+    let node_classes = node_classes(plan);
 
     let mut traits = Vec::new();
     for &Vertex { node, master, .. } in vertices {
-        let planned = &plan.nodes[node.index()];
         let client_sites = plan.workloads.iter().map(|workload| workload.settings.site);
         traits.push(NodeTraits {
             unique_node: all_differ.then_some(node),
             is_master: node == master,
             is_running: members.contains(&node),
             shard_class: &classes[&master],
-            config: equivalence::comparable_config(planned),
-            clock_offset: planned.clock_offset,
-            nodes_conf: planned.nodes_conf.as_deref(),
-            server: planned.server.as_ref().map(|server| &server.value),
+            node_class: node_classes[node.index()],
             has_clients: client_sites
                 .map(|site| site == Site::Beside(node) || site == Site::Node(node))
                 .collect(),
@@ -167,11 +156,11 @@ fn node_groups(plan: &Plan, kind: GroupKind) -> impl Iterator<Item = &[NodeNo]> 
 }
 
 /// Groups `members` by `unit`. Returns `None` if one of them has no such host or zone.
-fn group_by_unit(plan: &Plan, members: &[NodeNo], unit: PartitionUnit) -> Option<Vec<Vec<NodeNo>>> {
+fn group_by_unit(plan: &Plan, members: &[NodeNo], unit: DomainKind) -> Option<Vec<Vec<NodeNo>>> {
     let groups = match unit {
-        PartitionUnit::Node => return Some(members.iter().map(|&node| vec![node]).collect()),
-        PartitionUnit::Host => named_hosts(plan),
-        PartitionUnit::Zone => named_groups(plan, GroupKind::Zone),
+        DomainKind::Node => return Some(members.iter().map(|&node| vec![node]).collect()),
+        DomainKind::Host => named_hosts(plan),
+        DomainKind::Zone => named_groups(plan, GroupKind::Zone),
     };
 
     let mut group_indices = Vec::new();

@@ -28,9 +28,7 @@ mod timing;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-pub use bounds::{
-    PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit, SearchBounds,
-};
+pub use bounds::{PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, SearchBounds};
 pub(crate) use equivalence::KEY_SKEW_PERCENT;
 pub use survival::SurvivalOptions;
 
@@ -42,6 +40,7 @@ use crate::exhaustive::risk::RiskModel;
 use crate::exhaustive::splits::{SplitSequences, UnitSplit};
 use crate::exhaustive::survival::SurvivalSearch;
 use crate::exhaustive::timing::Timings;
+use sim_analysis::domains::DomainKind;
 use sim_core::Span;
 use sim_engine::NodeNo;
 use sim_scenario::diagnostic::Rejected;
@@ -59,13 +58,13 @@ pub enum InvalidSearch {
     #[error("the bounds allow no schedule of {0} partitions")]
     NoValidTiming(usize),
     #[error("the cluster has too few {0} for partitions of these shapes")]
-    NoPartition(PartitionUnit),
+    NoPartition(DomainKind),
     #[error("some nodes are not assigned to any of the cluster's {0}")]
-    UnassignedNodes(PartitionUnit),
+    UnassignedNodes(DomainKind),
     #[error("there are too many ways to partition {units} {unit} up to {length} times")]
-    TooManyPartitions { units: usize, unit: PartitionUnit, length: usize },
+    TooManyPartitions { units: usize, unit: DomainKind, length: usize },
     #[error("the cluster is not spread over several {0}")]
-    NoDomain(PartitionUnit),
+    NoDomain(DomainKind),
     #[error("the search has more than a billion test cases")]
     TooManyCases,
     #[error(transparent)]

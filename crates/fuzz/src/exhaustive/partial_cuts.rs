@@ -10,8 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::topology::Topology;
-use crate::exhaustive::domains::FailureDomain;
 use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};
+use sim_analysis::domains::FailureDomain;
 use sim_core::majority;
 use sim_engine::NodeNo;
 
@@ -204,17 +204,13 @@ fn are_mirror_images(one: &SurvivalFault, other: &SurvivalFault) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::exhaustive::PartitionUnit;
+    use sim_analysis::domains::DomainKind;
 
     /// Returns the cuts of single nodes as `(kind, node, size of the far side)`.
     fn cuts(masters: u32, classes: &[NodeClass]) -> Vec<(SurvivalFaultKind, u32, usize)> {
         let topology = Topology::uniform(masters, 1);
-        let domain = |node| FailureDomain {
-            unit: PartitionUnit::Node,
-            name: String::new(),
-            nodes: vec![node],
-            outage_reason: None,
-        };
+        let domain =
+            |node| FailureDomain { unit: DomainKind::Node, name: String::new(), nodes: vec![node] };
         let domains = Vec::from_iter(topology.nodes().into_iter().map(domain));
         let cuts = distinct_cuts(&domains, &topology, classes);
         cuts.iter().map(|cut| (cut.kind, cut.nodes[0].0, cut.far_side.len())).collect()

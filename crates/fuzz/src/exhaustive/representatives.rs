@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::base::topology::Topology;
 use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};
+use sim_analysis::equivalence::canonical_members;
 use sim_engine::NodeNo;
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -19,7 +20,6 @@ pub(super) struct Representatives {
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ShardMember {
-    is_master: bool,
     class: usize,
     is_affected: bool,
 }
@@ -55,7 +55,7 @@ impl Representatives {
     }
 }
 
-/// Returns the sorted members of the shard that has all nodes of `loss`, if there is one.
+/// Returns the members of the shard that has all nodes of `loss`, if there is one.
 fn affected_shard(
     loss: &SurvivalFault,
     topology: &Topology,
@@ -64,15 +64,10 @@ fn affected_shard(
     let mut shards = topology.shards.iter();
     let shard = shards.find(|shard| loss.nodes.iter().all(|node| shard.nodes.contains(node)))?;
 
-    let mut members = Vec::new();
-    for (position, node) in shard.nodes.iter().enumerate() {
-        members.push(ShardMember {
-            is_master: position == 0,
-            class: classes[node.index()],
-            is_affected: loss.nodes.contains(node),
-        });
-    }
-    members.sort_unstable();
+    let (_, members) = canonical_members(shard.nodes[0], &shard.nodes[1..], |node| ShardMember {
+        class: classes[node.index()],
+        is_affected: loss.nodes.contains(&node),
+    });
     Some(members)
 }
 

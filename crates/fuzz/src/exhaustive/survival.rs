@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 
 use crate::base::topology::Topology;
 use crate::base::{BaseScenario, TIMEOUT_MAX};
-use crate::exhaustive::domains::FailureDomain;
 use crate::exhaustive::representatives::Representatives;
 use crate::exhaustive::splits::SplitSequences;
 use crate::exhaustive::{
-    CASES_MAX, Equivalence, InvalidSearch, PartitionShape, PartitionUnit, ScheduleSpace,
-    SearchBounds, equivalence, partial_cuts,
+    CASES_MAX, Equivalence, InvalidSearch, PartitionShape, ScheduleSpace, SearchBounds,
+    equivalence, partial_cuts,
 };
 use crate::faults::cut::{paths, two_way_cut};
+use sim_analysis::domains::{DomainKind, FailureDomain};
+use sim_analysis::placement::{Layout, ShardLayout};
 use sim_core::{RngPurpose, Seed, Span};
 use sim_engine::{Fault, NodeNo, Site};
 use sim_scenario::plan::Plan;
@@ -48,6 +49,8 @@ pub(crate) struct SurvivalSearch {
     pub(crate) domains: Vec<FailureDomain>,
     /// The domains that are left out because they hold the whole cluster.
     pub(crate) cluster_wide_domains: Vec<FailureDomain>,
+    /// It only selects remedies. The verdict always comes from the runs.
+    pub(crate) layout: Layout,
     /// The schedules. Domains with the same nodes share theirs.
     pub(crate) losses: Vec<SurvivalFault>,
     /// The losses that stand for others.
@@ -104,7 +107,7 @@ pub(crate) enum SurvivalFaultKind {
 /// The choices of a search of failure domains.
 #[derive(Debug, Clone, Default)]
 pub struct SurvivalOptions {
-    pub units: BTreeSet<PartitionUnit>,
+    pub units: BTreeSet<DomainKind>,
     /// The shapes of the partial cuts during which an outage breaks a promise.
     pub shapes: BTreeSet<PartitionShape>,
     /// The number of seeds per fault, or `None` to choose it by the size of the cluster.
@@ -139,8 +142,9 @@ impl ScheduleSpace {
     ) -> Result<ScheduleSpace, InvalidSearch> {
         let topology = base.topology();
         let size = topology.nodes().len();
+        let members = topology.nodes();
         let all =
-            bounds.survival_units.iter().flat_map(|&unit| FailureDomain::all(unit, topology, plan));
+            bounds.survival_units.iter().flat_map(|&unit| FailureDomain::all(&members, unit, plan));
         let (cluster_wide_domains, domains): (Vec<_>, Vec<_>) =
             all.partition(|domain| domain.nodes.len() == size);
         if domains.is_empty()
@@ -150,17 +154,21 @@ impl ScheduleSpace {
         }
 
         // The nodes without a zone may well share one.
-        let zones = domains.iter().filter(|domain| domain.unit == PartitionUnit::Zone);
+        let zones = domains.iter().filter(|domain| domain.unit == DomainKind::Zone);
         if (1..size).contains(&zones.map(|zone| zone.nodes.len()).sum()) {
-            return Err(InvalidSearch::UnassignedNodes(PartitionUnit::Zone));
+            return Err(InvalidSearch::UnassignedNodes(DomainKind::Zone));
         }
 
         // An election has fixed delays, which outweigh a very short node timeout.
         let timeout = base.timeout();
         let cut_duration = timeout.times(5).max(Span::secs(5));
+        let owners = topology.shards.iter().filter(|shard| !shard.slots.is_empty());
         let mut survival = SurvivalSearch {
             domains,
             cluster_wide_domains,
+            layout: Layout(
+                owners.map(|shard| ShardLayout::of(shard.nodes.clone(), plan)).collect(),
+            ),
             losses: Vec::new(),
             representatives: Representatives::default(),
             first_case: if base.procedure.is_some() { FIRST_PROCEDURE_CASE } else { 0 },

@@ -1,5 +1,7 @@
 //! Finds the symmetries of a cluster, as the automorphisms of a labelled graph.
 
+use sim_analysis::equivalence::first_occurrence_indices;
+
 /// The largest graph whose symmetries are searched for.
 const VERTICES_MAX: usize = 64;
 /// The maximum number of backtracking steps for one automorphism. Missing a symmetry is safe,
@@ -159,12 +161,6 @@ fn orbit(vertex: usize, generators: &[Vec<usize>]) -> Vec<usize> {
         done += 1;
     }
     orbit
-}
-
-/// Returns the index of the first equal value for each value.
-pub(super) fn first_occurrence_indices<T: PartialEq>(values: &[T]) -> Vec<usize> {
-    let first = |value| values.iter().take_while(|other| *other != value).count();
-    values.iter().map(first).collect()
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use super::*;
 use crate::campaign::Campaign;
 use crate::profile::Profile;
 use crate::trial;
+use sim_analysis::domains::DomainKind;
 use sim_core::Seed;
 use sim_engine::{Fault, Paths};
 use sim_scenario::plan::Plan;
@@ -31,7 +32,7 @@ fn plan(text: &str) -> Plan {
     trial::read(&format!("{text}{script}")).unwrap_or_else(|error| panic!("{}", error.render()))
 }
 
-fn layout(text: &str, unit: PartitionUnit) -> ClusterLayout {
+fn layout(text: &str, unit: DomainKind) -> ClusterLayout {
     let plan = plan(text);
     ClusterLayout::of(&plan, &plan.roster.members().collect::<Vec<_>>(), unit).unwrap()
 }
@@ -74,13 +75,13 @@ fn only_indistinguishable_nodes_are_symmetric() {
         (script("expect cluster ok"), 6),
         (script("expect on 7000 dbsize = 0"), 1),
     ] {
-        let layout = layout(&format!("{THREE_PAIRS}{extra}"), PartitionUnit::Node);
+        let layout = layout(&format!("{THREE_PAIRS}{extra}"), DomainKind::Node);
         assert_eq!(layout.graph.automorphisms().order, symmetries, "{extra}");
     }
     let listed = format!("[cluster]\n{}", listing([5_461, 5_462, 5_461]));
-    assert_eq!(layout(&listed, PartitionUnit::Node).graph.automorphisms().order, 1);
+    assert_eq!(layout(&listed, DomainKind::Node).graph.automorphisms().order, 1);
     let large = "[cluster]\nmasters = 6\nreplicas-per-master = 2\nformed = true";
-    assert_eq!(layout(large, PartitionUnit::Node).graph.automorphisms().order, 720 * 64);
+    assert_eq!(layout(large, DomainKind::Node).graph.automorphisms().order, 720 * 64);
 }
 
 /// The cut paths of a cluster of up to eight nodes. The bit `8 * from + to` stands for a path.
@@ -153,24 +154,24 @@ fn check_against_brute_force(
 fn reduction_keeps_one_sequence_of_each_class() {
     let rotations: [&[usize]; 3] = [&[0, 1, 2, 3, 4, 5], &[1, 2, 0, 4, 5, 3], &[2, 0, 1, 5, 3, 4]];
     let swaps: [&[usize]; 3] = [&[1, 0, 2, 4, 3, 5], &[0, 2, 1, 3, 5, 4], &[2, 1, 0, 5, 4, 3]];
-    let (nodes, plain) = ([0, 1, 2, 3, 4, 5], layout(THREE_PAIRS, PartitionUnit::Node));
+    let (nodes, plain) = ([0, 1, 2, 3, 4, 5], layout(THREE_PAIRS, DomainKind::Node));
     check_against_brute_force(&plain, &nodes, &[rotations, swaps].concat(), 1);
 
     let zoned = format!("{THREE_PAIRS}zones = ['a', 'b', 'c']");
-    check_against_brute_force(&layout(&zoned, PartitionUnit::Node), &nodes, &rotations, 1);
-    let zones = layout(&zoned, PartitionUnit::Zone);
+    check_against_brute_force(&layout(&zoned, DomainKind::Node), &nodes, &rotations, 1);
+    let zones = layout(&zoned, DomainKind::Zone);
     check_against_brute_force(&zones, &[0, 1, 2, 1, 2, 0], &rotations, 3);
 
     let one_shard = "[cluster]\nmasters = 1\nreplicas-per-master = 3\nformed = true";
     let replicas: [&[usize]; 6] =
         [&[0, 1, 2, 3], &[0, 1, 3, 2], &[0, 2, 1, 3], &[0, 2, 3, 1], &[0, 3, 1, 2], &[0, 3, 2, 1]];
-    check_against_brute_force(&layout(one_shard, PartitionUnit::Node), &nodes[..4], &replicas, 2);
+    check_against_brute_force(&layout(one_shard, DomainKind::Node), &nodes[..4], &replicas, 2);
 }
 
 #[test]
 fn overlaps_that_cut_the_same_paths_run_once() {
     let text = "[cluster]\nmasters = 2\nreplicas-per-master = 1\nformed = true";
-    let layout = layout(text, PartitionUnit::Node);
+    let layout = layout(text, DomainKind::Node);
     let sequences = SplitSequences::of(&layout, &PartitionShape::ALL.into(), 2).unwrap();
     let swapped = |paths: CutPaths| cut_paths(4, |a, b| paths >> (8 * (a ^ 1) + (b ^ 1)) & 1 == 1);
 

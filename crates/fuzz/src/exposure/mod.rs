@@ -22,6 +22,7 @@ use rayon::prelude::*;
 use crate::campaign::Campaign;
 use crate::campaign::exposure::{ExposureResults, ScriptCaseId};
 use crate::campaign::stats::CampaignStats;
+use crate::exhaustive::domains::name_in_same_faults;
 use crate::trial::PhaseProgress;
 use procedure::Procedure;
 use search::ExposureSearch;
@@ -89,7 +90,7 @@ impl Campaign {
             procedure.case(&survey.prefixes[point.prefix], point, Some((loss.fault, &nodes)));
         let file = case.file(&procedure);
         let first_fault_line = file.script.value.steps.len() - case.lines_from_fault;
-        let named = loss.domain.rewrite_faults(&file, |index, _| index >= first_fault_line);
+        let named = name_in_same_faults(&loss.domain, &file, |index, _| index >= first_fault_line);
         Some(named.unwrap_or(file))
     }
 }

@@ -10,7 +10,7 @@ use crate::exposure::requests::{self, CliRequestInfo};
 use crate::trial::checkpoint::Checkpoint;
 use sim_core::{Span, Time};
 use sim_engine::{CliId, NodeNo, Simulation, World};
-use sim_runner::Sampler;
+use sim_runner::{Sampler, ScriptStatus};
 use sim_scenario::NodeDirectory;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{CliRunMode, Command, Operation, Step, StepKind};
@@ -442,7 +442,7 @@ impl Sampler for PointSampler<'_> {
         Span::ZERO
     }
 
-    fn sample(&mut self, simulation: &mut Simulation, _: bool) -> ControlFlow<()> {
+    fn sample(&mut self, simulation: &mut Simulation, _: &dyn ScriptStatus) -> ControlFlow<()> {
         if let Some(layout) = self.watch.poll(&simulation.world, self.roster)
             && layout != self.layout
         {

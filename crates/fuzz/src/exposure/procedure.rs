@@ -9,11 +9,11 @@ use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, ScriptLine};
 use crate::campaign::Campaign;
 use crate::campaign::exposure::ScriptFault;
-use crate::exhaustive::domains::FailureDomain;
 use crate::exhaustive::survival::{SurvivalFault, SurvivalSearch};
 use crate::exposure::points::{InjectionPoint, ScriptPrefix};
 use crate::generate::{quiet_period, time_limit};
 use crate::trial;
+use sim_analysis::domains::FailureDomain;
 use sim_core::Span;
 use sim_engine::NodeNo;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -266,7 +266,7 @@ fn losses(campaign: &Campaign, plan: &Plan) -> Vec<ScriptLoss> {
     let mut domains: Vec<FailureDomain> = Vec::new();
     for &unit in campaign.profile.exhaustive.iter().flat_map(|space| &space.bounds().survival_units)
     {
-        for domain in FailureDomain::from_nodes(&members, unit, plan) {
+        for domain in FailureDomain::all(&members, unit, plan) {
             if domains.iter().all(|other| other.nodes != domain.nodes) {
                 domains.push(domain);
             }

@@ -12,13 +12,13 @@ use rayon::prelude::*;
 
 use crate::campaign::exposure::ScriptFault;
 use crate::campaign::stats::{CampaignStats, SurvivalCaseResult};
-use crate::exhaustive::PartitionUnit;
 use crate::exposure::points::{InjectionPoint, ScriptPrefix, ScriptScan};
 use crate::exposure::procedure::{Procedure, ScriptLoss};
 use crate::trial::checkpoint::Checkpoint;
 use crate::trial::differences::DifferenceNames;
 use crate::trial::signature::Signature;
 use crate::trial::{ClientImpact, LoggedTrial, PhaseProgress};
+use sim_analysis::domains::DomainKind;
 use sim_core::{Seed, SharedSort, Time};
 use sim_engine::NodeNo;
 use sim_runner::cancellation;
@@ -316,7 +316,7 @@ fn violated_in_other_cases(
                 other.kind == loss.fault.loss_kind() && other.nodes == tried && has_failed(case)
             })
         };
-        let is_fatal_for_masters = loss.domain.unit == PartitionUnit::Node
+        let is_fatal_for_masters = loss.domain.unit == DomainKind::Node
             && !masters.is_empty()
             && masters.iter().all(|&master| is_fatal(&[master]));
         if is_fatal_for_masters || same_domain.is_some_and(|domain| is_fatal(&domain.nodes)) {

@@ -1,9 +1,10 @@
 use super::*;
 use crate::base::BaseScenario;
-use crate::exhaustive::{PartitionUnit, SurvivalOptions};
+use crate::exhaustive::SurvivalOptions;
 use crate::profile::Profile;
 use crate::trial::checkpoint::Checkpoint;
 use crate::trial::{self, LoggedTrial};
+use sim_analysis::domains::DomainKind;
 use sim_core::Seed;
 use sim_runner::{Options, Silence};
 use sim_scenario::plan::{Plan, auto_wait};
@@ -23,7 +24,7 @@ fn campaign(version: &str, steps: &[&str]) -> Campaign {
 
 fn search_of(text: &str) -> Campaign {
     let base = BaseScenario::of(trial::parse(text).unwrap()).unwrap();
-    let options = SurvivalOptions { units: [PartitionUnit::Node].into(), ..Default::default() };
+    let options = SurvivalOptions { units: [DomainKind::Node].into(), ..Default::default() };
     Campaign { profile: Profile::default(), base: Some(base) }
         .with_survival_search(&options)
         .unwrap()

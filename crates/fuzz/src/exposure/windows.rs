@@ -6,13 +6,13 @@ use crate::base::layout::{QuorumCounts, RedundancyGap};
 use crate::campaign::exposure::{
     ExampleCase, ExposureReason, ExposureResults, ExposureWindow, ScriptCaseId, ScriptFault,
 };
-use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::survival::SMALL_CLUSTER_NODES_MAX;
 use crate::exposure::points::{FaultTargets, InjectionPoint, POST_SCRIPT_TIME, ScriptScan};
 use crate::exposure::procedure::Procedure;
 use crate::exposure::search::{InjectionResult, SearchResults};
 use crate::exposure::seeds;
 use crate::trial::differences::DifferenceNames;
+use sim_analysis::domains::DomainKind;
 use sim_core::{SharedSort, Span};
 use sim_engine::NodeNo;
 use sim_scenario::step::{Operation, StepKind};
@@ -335,7 +335,7 @@ impl WindowBuilder<'_> {
             RedundancyGap::NoMajority => {
                 let domain = &self.procedure.losses[result.loss].domain;
                 let QuorumCounts { total, down, lost } = state.count_masters(&domain.nodes);
-                let is_node = domain.unit == PartitionUnit::Node;
+                let is_node = domain.unit == DomainKind::Node;
                 ExposureReason::NoMajority { masters: total, down, lost, is_node }
             }
         })

@@ -1,9 +1,11 @@
 //! Tests a remedy against the shrunk counterexamples.
 
-use crate::campaign::{FailingCase, Finding};
-use crate::remedy::change::Remedy;
+use crate::campaign::{Campaign, FailingCase, Finding};
+use crate::exhaustive::domains::name_in_faults;
 use crate::trial;
 use crate::trial::experiment::{Experiment, PairedFailures, SEEDS_TO_CONFIRM_FIX};
+use sim_analysis::domains::FailureDomain;
+use sim_analysis::remedy::Remedy;
 use sim_runner::Ending;
 use sim_scenario::plan::Plan;
 
@@ -33,14 +35,18 @@ pub struct PartialRemedy {
 
 pub(super) struct Counterexample<'a> {
     finding: &'a Finding,
+    /// The domain that the test case loses, in a search of failure domains.
+    domain: Option<&'a FailureDomain>,
     experiment: Experiment<'a>,
 }
 
 impl<'a> Counterexample<'a> {
-    pub(super) fn of(finding: &'a Finding) -> Option<Counterexample<'a>> {
+    pub(super) fn of(finding: &'a Finding, campaign: &'a Campaign) -> Option<Counterexample<'a>> {
         let experiment =
             Experiment::new(trial::load(&finding.shrunk.file).ok()?, &finding.signature);
-        Some(Counterexample { finding, experiment })
+        let survival = campaign.profile.survival();
+        let domain = survival.and_then(|search| search.domain(search.loss(finding.seed)));
+        Some(Counterexample { finding, domain, experiment })
     }
 
     /// Returns true if the unchanged counterexample fails with one of the seeds that test a remedy.
@@ -85,6 +91,11 @@ impl<'a> Counterexample<'a> {
     }
 
     fn plan_with_remedy(&self, remedy: &Remedy) -> Option<Plan> {
-        trial::load(&remedy.applied_to(&self.finding.shrunk.file)).ok()
+        let mut file = self.finding.shrunk.file.clone();
+        if let Some(domain) = self.domain.filter(|_| remedy.changes_placement()) {
+            let is_fault = |_, line: &str| line.starts_with("after ");
+            file = name_in_faults(domain, &file, &trial::load(&file).ok()?, is_fault);
+        }
+        trial::load(&remedy.applied_to(&file)).ok()
     }
 }

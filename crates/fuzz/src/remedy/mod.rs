@@ -1,15 +1,13 @@
 //! Looks for the smallest change with which an operator can keep a broken promise.
 //!
-//! Each candidate (`change`) first runs the known failures, which usually rejects it after one run.
+//! Each [candidate](Remedy::candidates) first runs the known failures, which usually rejects it after one run.
 //! The others must pass all shrunk `counterexamples` with fresh seeds, and then a new search, which
 //! also measures their `cost`. All limits count test cases, so the result does not depend on the
 //! number of threads.
 
-mod change;
 mod cost;
 mod counterexamples;
 
-pub(crate) use change::Remedy;
 pub(crate) use cost::{RemedyCost, ServiceTotals};
 pub(crate) use counterexamples::CounterexampleTest;
 pub use counterexamples::PartialRemedy;
@@ -19,16 +17,18 @@ use std::sync::Arc;
 
 use rayon::prelude::*;
 
-use crate::base::BaseScenario;
+use crate::base::script::LineRole;
+use crate::base::{BaseScenario, TIMEOUT_MAX};
 use crate::campaign::stats::CampaignStats;
 use crate::campaign::{Campaign, Finding};
 use crate::exhaustive::ScheduleSpace;
-use crate::remedy::change::OperatorChange;
 use crate::remedy::counterexamples::Counterexample;
 use crate::trial;
 use crate::trial::PhaseProgress;
 use crate::trial::active_case::with_active_case;
 use crate::trial::experiment::PairedFailures;
+use sim_analysis::domains::{DomainKind, FailureDomain};
+use sim_analysis::remedy::{Change, Remedy};
 use sim_analysis::trace::Trace;
 use sim_core::{Seed, Span};
 use sim_runner::cancellation::CancellationToken;
@@ -154,6 +154,9 @@ impl Campaign {
         let Some(mut search) = RemedySearch::new(self, findings, token) else {
             return RemedyVerdict::NotTried(RemedySkipReason::NoCounterexample).into();
         };
+        if findings.iter().any(|it| self.is_caused_by_layout(stats, &it.signature, it.seed)) {
+            search.candidates = self.layout_remedies();
+        }
         if !search.counterexamples.iter().any(Counterexample::recurs) {
             let verdict = if token.is_cancelled() {
                 RemedyVerdict::Cancelled(None)
@@ -207,11 +210,32 @@ impl Campaign {
         // A longer timeout would merely outlast the faults of this one schedule.
         let timeout = search.base.timeout();
         search.candidates.retain(|remedy| match remedy.0[..] {
-            [OperatorChange::NodeTimeout(changed)] => changed < timeout,
+            [Change::NodeTimeout(changed)] => changed < timeout,
             [_] => true,
             _ => false,
         });
         Some(search.partial_remedy(&PhaseProgress::default())?.remedy)
+    }
+
+    /// Returns the changes that may let the cluster survive the loss of every domain of its search.
+    pub(crate) fn layout_remedies(&self) -> Vec<Remedy> {
+        let (Some(survival), Some(base), Some(plan)) =
+            (self.profile.survival(), &self.base, self.fault_free_plan())
+        else {
+            return Vec::new();
+        };
+        // The steps of a script may depend on the roles and the addresses.
+        if base.has_line_with_role(LineRole::Setup) || base.procedure.is_some() {
+            return Vec::new();
+        }
+
+        let mut remedies = candidates(base, &plan);
+        remedies.retain(|remedy| remedy.0 == [Change::AllowFailover]);
+        let members = base.topology().nodes();
+        let all = DomainKind::ALL.map(|unit| FailureDomain::all(&members, unit, &plan)).concat();
+        let moves = survival.layout.moves_to_survive(&survival.domains, &all);
+        remedies.extend(moves.map(|moves| Remedy::of_moves(&moves, &plan, &all)));
+        remedies
     }
 
     fn fault_free_plan(&self) -> Option<Plan> {
@@ -229,6 +253,28 @@ impl Campaign {
             None => Some(changed),
         }
     }
+}
+
+/// Returns the changes of settings for `base`, of which `plan` is a test case.
+fn candidates(base: &BaseScenario, plan: &Plan) -> Vec<Remedy> {
+    let shards = base.topology().shards.iter().filter(|shard| !shard.slots.is_empty());
+    let replicas = shards.map(|shard| shard.nodes.len() as u32 - 1).min().unwrap_or(0);
+    let is_too_long =
+        |change: &Change| matches!(*change, Change::NodeTimeout(timeout) if timeout > TIMEOUT_MAX);
+
+    let mut remedies = Remedy::candidates(base.file(), plan, replicas);
+    remedies.retain(|remedy| !remedy.0.iter().any(is_too_long));
+    remedies
+}
+
+/// Returns false if the fuzzer generates other faults for the changed cluster.
+fn preserves_schedules(remedy: &Remedy) -> bool {
+    use Change::{NodeTimeout, Placement, ReplicasPerMaster};
+
+    !remedy
+        .0
+        .iter()
+        .any(|change| matches!(change, NodeTimeout(_) | Placement(_) | ReplicasPerMaster(_)))
 }
 
 /// Returns seeds that break a promise: the most harmful, then one for each set of triggers, and then one
@@ -301,16 +347,20 @@ impl<'a> RemedySearch<'a> {
     ) -> Option<RemedySearch<'a>> {
         let base = campaign.base.as_ref()?;
         let faultless = campaign.fault_free_plan()?;
-        let counterexamples: Vec<_> = findings.iter().filter_map(Counterexample::of).collect();
+        let counterexamples: Vec<_> =
+            findings.iter().filter_map(|finding| Counterexample::of(finding, campaign)).collect();
         if counterexamples.is_empty() {
             return None;
         }
-        let mut candidates = Remedy::candidates(base, &faultless);
-        let mut about_data =
-            base.promise_list().into_iter().filter(|promise| promise.concerns_data);
-        let breaks_data_promise = about_data.any(|promise| {
-            findings.iter().any(|finding| promise.is_violated_by(&finding.signature))
-        });
+        let mut candidates = candidates(base, &faultless);
+        let promises = base.promise_list();
+        let is_about_data = |finding: &Finding| {
+            promises.iter().any(|it| it.concerns_data && it.is_violated_by(&finding.signature))
+        };
+        let breaks_data_promise = findings.iter().any(is_about_data);
+        if findings.iter().all(is_about_data) {
+            candidates.retain(|remedy| !remedy.0.contains(&Change::RefreshOnClusterdown));
+        }
         // The reply to a command such as DBSIZE can depend on the data too.
         if !breaks_data_promise && !base.script.iter().any(|script| script.checks_replies()) {
             candidates.retain(Remedy::can_shorten_outages);
@@ -392,7 +442,8 @@ impl<'a> RemedySearch<'a> {
                 return Err(rejection(index));
             }
         }
-        for file in &self.failures {
+        // Unlike a counterexample, these name the nodes of a domain one by one.
+        for file in self.failures.iter().filter(|_| !remedy.changes_placement()) {
             if self.measure(&remedy.applied_to(file)).is_some_and(|run| run.failed_cases > 0) {
                 return Err(RemedyRejection::FailsOtherSchedule);
             }
@@ -407,7 +458,7 @@ impl<'a> RemedySearch<'a> {
             return Ok(RemedyVerdict::Cancelled(None));
         }
 
-        let schedules = if remedy.preserves_schedules() { self.campaign } else { &changed };
+        let schedules = if preserves_schedules(remedy) { self.campaign } else { &changed };
         self.search(remedy, schedules, tests)
     }
 
@@ -433,12 +484,20 @@ impl<'a> RemedySearch<'a> {
         schedules: &Campaign,
         counterexamples: Vec<CounterexampleTest>,
     ) -> Result<RemedyVerdict, RemedyRejection> {
+        // The placement decides the same with every seed, so each schedule runs once.
+        let mut planned_cases = self.search_size(schedules);
+        if let Some(space) =
+            schedules.profile.exhaustive.as_ref().filter(|_| remedy.changes_placement())
+        {
+            planned_cases = planned_cases.min(space.schedule_count());
+        }
+
         let mut evidence = Box::new(RemedyEvidence {
             remedy: remedy.clone(),
             counterexamples,
             space: schedules.profile.exhaustive.clone(),
             first_seed: self.seed(schedules, 0).0,
-            planned_cases: self.search_size(schedules),
+            planned_cases,
             passed_cases: 0,
             cost: RemedyCost::default(),
         });
@@ -471,7 +530,7 @@ impl<'a> RemedySearch<'a> {
                     RemedyCaseResult::Failed => {
                         // The next candidates are likely to fail in the same way, so they get this
                         // test case first.
-                        if remedy.preserves_schedules() {
+                        if preserves_schedules(remedy) {
                             let file = schedules.generate_case(self.seed(schedules, index));
                             self.failures.insert(0, file);
                         }
@@ -496,18 +555,24 @@ impl<'a> RemedySearch<'a> {
         if self.token.is_cancelled() {
             return RemedyCaseResult::Incomplete;
         }
-        let file = remedy.applied_to(&schedules.generate_case(self.seed(schedules, index)));
+        // A move must not be made twice.
+        let mut file = schedules.generate_case(self.seed(schedules, index));
+        if !remedy.changes_placement() {
+            file = remedy.applied_to(&file);
+        }
         let Some(run) = self.measure(&file) else { return RemedyCaseResult::Incomplete };
         if run.failed_cases > 0 {
             return RemedyCaseResult::Failed;
         }
-        if index >= COST_SAMPLE_CASES.min(self.search_size(self.campaign)) {
+        if remedy.changes_placement()
+            || index >= COST_SAMPLE_CASES.min(self.search_size(self.campaign))
+        {
             return RemedyCaseResult::Passed;
         }
 
         // The cost is always measured on the schedules of the unchanged cluster.
         let original = self.campaign.generate_case(self.seed(self.campaign, index));
-        let changed = if remedy.preserves_schedules() {
+        let changed = if preserves_schedules(remedy) {
             Some(run)
         } else {
             self.measure(&remedy.applied_to(&original))

@@ -7,7 +7,7 @@ use crate::report::harm::harm_sentence;
 use crate::report::layout::{COLUMNS, wrap_and_split_words, wrap_with_indents};
 use crate::report::origin::brief_origin;
 use crate::report::ranking::{RankedResult, ResultClass};
-use crate::report::{ReplayCache, ReplayCommand, outage_reason};
+use crate::report::{ReplayCache, ReplayCommand};
 use crate::trial;
 use crate::trial::promise::is_fault;
 use sim_engine::StartState;
@@ -129,7 +129,7 @@ pub(super) fn fault_after_procedure(file: &ScenarioFile) -> Vec<String> {
 pub(super) fn describe_consequences(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
     let mut sentences = Vec::from_iter(harm_sentence(finding, replays));
     // Unlike a violation, an `expect` step does not describe what went wrong.
-    if let Some(reason) = outage_reason::describe_finding(finding, replays) {
+    if let Some(reason) = replays.outage_reason(finding) {
         sentences.push(reason);
     } else if finding.signature.promise().is_some() {
         sentences

@@ -24,11 +24,11 @@ pub(super) struct ImpactReport<'a> {
 }
 
 impl<'a> ImpactReport<'a> {
-    /// Returns `None` unless the campaign has searched the user's cluster on the current model.
+    /// Returns `None` unless the campaign has searched the user's cluster on the model.
     pub(super) fn of(report: &'a CampaignReport<'a>) -> Option<ImpactReport<'a>> {
         Some(ImpactReport {
             report,
-            campaign: report.campaign?,
+            campaign: report.searched?,
             impact: report.stats.impact.as_ref()?,
         })
     }

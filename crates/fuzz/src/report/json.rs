@@ -11,7 +11,7 @@ use crate::campaign::verdict::CampaignStatus;
 use crate::causes::ExperimentResults;
 use crate::causes::known::KnownIssue;
 use crate::remedy::{
-    CounterexampleTest, Remedy, RemedyRejection, RemedyReport, RemedyVerdict, ServiceTotals,
+    CounterexampleTest, RemedyRejection, RemedyReport, RemedyVerdict, ServiceTotals,
 };
 use crate::report::origin::is_confirmed;
 use crate::report::survival::{ScriptReport, SurvivalReport};
@@ -24,6 +24,7 @@ use crate::report::totals::CoverageGaps;
 use crate::report::{
     CampaignReport, ReplayCache, ReplayCommand, exhaustive, finding_id, remedy, replay,
 };
+use sim_analysis::remedy::{Change, Remedy};
 use sim_engine::Harm;
 
 pub(super) const VERSION: u32 = 1;
@@ -290,7 +291,12 @@ fn harm(harm: Harm) -> Value {
 }
 
 fn settings(remedy: &Remedy) -> Value {
-    remedy.0.iter().flat_map(|change| change.settings()).collect()
+    // Several moves can have the same key.
+    let mut values: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (name, value) in remedy.0.iter().flat_map(Change::settings) {
+        values.entry(name).or_default().push(value);
+    }
+    values.into_iter().map(|(name, values)| (name, values.join(", "))).collect()
 }
 
 fn service_totals_json(totals: ServiceTotals) -> Value {

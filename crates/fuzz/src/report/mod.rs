@@ -17,7 +17,6 @@ mod impact_chart;
 pub mod json;
 mod layout;
 mod origin;
-mod outage_reason;
 mod own_cluster;
 pub mod page;
 mod ranking;
@@ -113,6 +112,7 @@ impl FuzzReport<'_> {
             verdict,
             context,
             replays,
+            searched: None,
             campaign: None,
             counterexample: None,
             remedy: None,
@@ -129,7 +129,9 @@ pub struct CampaignReport<'a> {
     pub verdict: CampaignVerdict,
     pub context: &'a ReportContext,
     pub replays: &'a ReplayCache,
-    /// The campaign, if its test cases replay on the current model.
+    /// The campaign, for a description of what was searched.
+    pub searched: Option<&'a Campaign>,
+    /// The same, if its test cases replay on the current model.
     pub campaign: Option<&'a Campaign>,
     /// The counterexample that was printed before the report.
     pub counterexample: Option<&'a Finding>,

@@ -3,7 +3,7 @@
 use crate::campaign::Finding;
 use crate::causes::{ExperimentResults, FixEffect, TestedChange, ViolationCause};
 use crate::real_server::ServerEvidence;
-use crate::report::{ReplayCache, comma_separated, outage_reason};
+use crate::report::{ReplayCache, comma_separated};
 use crate::trial::experiment::{FailureCount, PairedFailures};
 
 /// Returns the two sentences that fit on the screen: how often the finding recurs, and its cause.
@@ -49,7 +49,7 @@ pub(super) fn describe_origin(finding: &Finding, replays: &ReplayCache) -> Vec<S
         let relation = cause_prefix(finding, replays);
         lines.push(format!("{relation} `{}`: {} ({}).", issue.cause().id, issue.name, issue.link));
     }
-    if let Some(reason) = outage_reason::describe_finding(finding, replays) {
+    if let Some(reason) = replays.outage_reason(finding) {
         lines.push(reason);
     } else if matches!(finding.cause, ViolationCause::FixedByRule(_) | ViolationCause::Unknown) {
         lines.extend(results.as_ref().and_then(describe_refutation));

@@ -74,6 +74,9 @@ fn headline(report: &RemedyReport) -> String {
         RemedyVerdict::Found(evidence) => {
             format!("Unconfirmed remedy, because the failure is too rare: {}", evidence.remedy)
         }
+        RemedyVerdict::NoneFound if let [(only, _)] = &report.rejected[..] => {
+            format!("No remedy: {only} is not enough.")
+        }
         RemedyVerdict::NoneFound => {
             format!("No remedy: none of {tried} (single changes and pairs) survives.")
         }
@@ -200,6 +203,9 @@ fn describe_verification(evidence: &RemedyEvidence) -> String {
 /// Returns a table that compares the same test cases without and with the remedy.
 fn cost_table(evidence: &RemedyEvidence) -> Vec<String> {
     let RemedyCost { cases, unchanged, changed } = evidence.cost;
+    if evidence.remedy.changes_placement() {
+        return Vec::new();
+    }
     if cases == 0 {
         return vec!["The cost could not be measured.".to_owned()];
     }
@@ -247,7 +253,7 @@ fn rejections(report: &RemedyReport) -> Vec<String> {
         let mut names = Vec::new();
         let mut pairs = 0;
         for (remedy, _) in report.rejected.iter().filter(|(_, reason)| *reason == rejection) {
-            if remedy.0.len() == 1 {
+            if remedy.0.len() == 1 || remedy.changes_placement() {
                 names.push(remedy.to_string());
             } else {
                 pairs += 1;

@@ -7,19 +7,21 @@ use crate::Signature;
 use crate::base::promises::concerns_availability;
 use crate::campaign::{Campaign, FailingCase, Finding};
 use crate::causes::known::KnownIssue;
-use crate::causes::layout::PlacementProblem;
-use crate::causes::{ExperimentResults, ViolationCause};
+use crate::causes::{ExperimentResults, ViolationCause, shortage};
 use crate::trial;
 use crate::trial::replay_result::ReplayResult;
 use sim_core::Seed;
 use sim_scenario::plan::{Plan, PlannedStep};
+
+const STALE_CLIENTS: &str = "For most of the downtime another master served the slots, but the clients \
+                             stayed with the old one (refresh-on-clusterdown).";
 
 /// A cache that all reports of one campaign share.
 #[derive(Debug, Default)]
 pub struct ReplayCache {
     results_by_case: Mutex<BTreeMap<FailingCase, ReplayResult>>,
     results_by_seed: Mutex<BTreeMap<u64, ReplayResult>>,
-    placement_problems: Mutex<BTreeMap<FailingCase, Option<PlacementProblem>>>,
+    shortages: Mutex<BTreeMap<FailingCase, Option<String>>>,
     evidence: Mutex<BTreeMap<FailingCase, ExperimentResults>>,
 }
 
@@ -42,15 +44,17 @@ impl ReplayCache {
         cached(&self.results_by_seed, seed.0, || ReplayResult::of(&campaign.generate_case(seed)))
     }
 
-    /// Returns the placement of nodes that explains a broken promise of service, if any does.
-    pub(super) fn placement_problem(&self, finding: &Finding) -> Option<PlacementProblem> {
-        cached(&self.placement_problems, finding.failing_case(), || {
-            PlacementProblem::of(&outage_plan(finding)?, finding.signature.promise()?)
-        })
+    /// Returns the reason for a broken promise of service, if it lies in the cluster or its clients, so that
+    /// the finding needs no bug.
+    pub(super) fn outage_reason(&self, finding: &Finding) -> Option<String> {
+        let shortage = cached(&self.shortages, finding.failing_case(), || {
+            shortage::describe(&outage_plan(finding)?, finding.signature.promise()?)
+        });
+        shortage.or_else(|| self.has_stale_clients(finding).then(|| STALE_CLIENTS.to_owned()))
     }
 
     /// Returns true if a promise of service is broken because clients stay with a replaced master.
-    pub(super) fn has_stale_clients(&self, finding: &Finding) -> bool {
+    fn has_stale_clients(&self, finding: &Finding) -> bool {
         let Some(plan) = outage_plan(finding) else { return false };
         let stays =
             plan.workloads.iter().any(|workload| !workload.settings.refreshes_on_clusterdown);
@@ -62,11 +66,6 @@ impl ReplayCache {
             && self.replay_result(finding).is_served_elsewhere
     }
 
-    /// Returns true if the layout or the clients account for a finding, so that it needs no bug.
-    fn is_explained(&self, finding: &Finding) -> bool {
-        self.placement_problem(finding).is_some() || self.has_stale_clients(finding)
-    }
-
     /// Returns the known weaknesses that the report may name for a finding. It must not name an
     /// unconfirmed one if the failure needs no bug.
     pub(super) fn known_issues<'a>(&self, finding: &'a Finding) -> &'a [&'static KnownIssue] {
@@ -74,12 +73,13 @@ impl ReplayCache {
         if issues.is_empty() || self.evidence(finding).is_some_and(|results| results.is_confirmed) {
             return issues;
         }
-        if self.is_explained(finding) { &[] } else { issues }
+        if self.outage_reason(finding).is_some() { &[] } else { issues }
     }
 
     /// Returns true if a finding needs a bug, but matches no known weakness.
     pub(super) fn is_new(&self, finding: &Finding) -> bool {
-        finding.cause.is_injected() || (finding.cause.is_new() && !self.is_explained(finding))
+        finding.cause.is_injected()
+            || (finding.cause.is_new() && self.outage_reason(finding).is_none())
     }
 
     /// Caches a finding's experiment results, and updates its cause from them.

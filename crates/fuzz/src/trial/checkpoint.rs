@@ -26,10 +26,19 @@ pub(crate) struct Checkpoint {
 impl Checkpoint {
     /// Starts the cluster. Returns `None` if that fails, or if the run cannot be copied.
     pub(crate) fn start(plan: &Plan) -> Option<Checkpoint> {
+        Checkpoint::start_with(plan, TrialObserver::default())
+    }
+
+    /// Like [`Checkpoint::start`], but also records the service as a timeline does.
+    pub(crate) fn start_with_service(plan: &Plan) -> Option<Checkpoint> {
+        Checkpoint::start_with(plan, TrialObserver::with_service(plan))
+    }
+
+    fn start_with(plan: &Plan, observer: TrialObserver) -> Option<Checkpoint> {
         if !PausedRun::supports(plan) {
             return None;
         }
-        let observer = Rc::new(RefCell::new(TrialObserver::default()));
+        let observer = Rc::new(RefCell::new(observer));
         let run = PausedRun::start(plan, Box::new(Rc::clone(&observer)))?;
         count_events(0, &run.simulation().world);
         Some(Checkpoint { run, observer, passed_expectations: BTreeSet::new(), next_step: 0 })

@@ -219,27 +219,6 @@ impl BlindSpots {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::stats::CampaignStats;
-
-    #[test]
-    fn a_stored_campaign_without_decisions_has_not_checked_the_protocol() {
-        let on_server = CampaignStats {
-            case_count: 1,
-            invariant_checks: [(Invariant::Durability, 1)].into(),
-            ..CampaignStats::default()
-        };
-        let on_model =
-            CampaignStats { coverage: [(CoveragePoint::Elected, 1)].into(), ..on_server.clone() };
-        assert_eq!(on_model.blind_spots(), BlindSpots::default());
-        assert_eq!(on_server.blind_spots(), BlindSpots::whole_protocol());
-
-        let mut resumed = on_server;
-        resumed.merge(&CampaignStats {
-            recorded_blind_spots: Some(BlindSpots::default()),
-            ..on_model
-        });
-        assert_eq!(resumed.blind_spots(), BlindSpots::whole_protocol());
-    }
 
     #[test]
     fn descriptions_are_unique() {

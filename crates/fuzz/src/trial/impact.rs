@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use crate::trial::{self, LoggedTrial, promise};
+use sim_analysis::trial::RunEnd;
 use sim_core::{Span, Time};
 use sim_engine::LONG_STALL;
 use sim_scenario::plan::Plan;
 
-/// The size of an outage that is still going on when the cluster has stopped changing.
+/// The size of an outage from which the cluster cannot recover by itself.
 pub(crate) const ENDLESS: u64 = u64::MAX;
 /// The resolution of an outage's size, which keeps the histogram of a long campaign small.
 const RESOLUTION_MS: u64 = 100;
@@ -72,7 +73,7 @@ pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial, setup_end: Time) -> Vec<
     let Some(&(_, last_end)) = outages.last() else { return impacts };
 
     let size = |length: Span| {
-        if downtime.is_ongoing() {
+        if trial.recovery.end == RunEnd::Stuck {
             return ENDLESS;
         }
         length.as_millis() / RESOLUTION_MS * RESOLUTION_MS

@@ -41,14 +41,16 @@ use crate::trial::promise::{PromiseLog, failed_step, is_promise};
 use crate::trial::replicas::UnsyncedReplica;
 use crate::trial::signature::Signature;
 use crate::trigger::EventLog;
-use sim_analysis::trace::ServiceRecorder;
-use sim_core::{Ids, Time};
+use sim_analysis::trace::{OutageRecorder, Trace};
+use sim_analysis::trial::Recovery;
+use sim_core::{Ids, Time, Timing};
 use sim_engine::{
     Downtime, Invariant, NodeNo, Observer, RecordPayload, Report, Subscription, WorkloadSummary,
     WorldRecord,
 };
+use sim_node::Notice;
 use sim_runner::interpreter::ClusterView;
-use sim_runner::{Ending, Finished, Options, Summary, WorldView, cancellation};
+use sim_runner::{Ending, Finished, Options, Silence, Summary, WorldView, cancellation};
 use sim_scenario::ScenarioFile;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
@@ -99,6 +101,8 @@ pub(crate) struct LoggedTrial {
     pub(crate) setup_end: Option<Time>,
     /// The downtime on the majority side. It is empty unless the run has recorded the service.
     pub(crate) majority_downtime: Downtime,
+    /// The judgement of such a run, if it ends during an outage or a master has dropped a replica.
+    pub(crate) recovery: Recovery,
     /// Whether a path is impaired at the end, or a node is down that was running after the setup.
     pub(crate) has_lasting_fault: bool,
     /// The time at which a fault last began or ended.
@@ -174,7 +178,7 @@ pub(crate) fn run_case_with_service(plan: &Plan) -> LoggedTrial {
     check_all_promises(plan, run_and_record_service)
 }
 
-/// Like [`run_case_with_log`], but also audits the workloads.
+/// Like [`run_case_with_service`], but also audits the workloads.
 pub(crate) fn run_case_with_audit(plan: &Plan) -> LoggedTrial {
     check_all_promises(plan, run_and_audit)
 }
@@ -292,20 +296,58 @@ struct TrialObserver {
     coverage: CoverageCounter,
     log: EventLog,
     last_fault_at: Time,
+    last_record_at: Time,
+    has_dropped_replica: bool,
     /// The nodes that have exited and not started again.
     stopped_at: BTreeMap<NodeNo, Time>,
+    outages: Option<OutageRecorder>,
+}
+
+impl TrialObserver {
+    fn with_service(plan: &Plan) -> TrialObserver {
+        TrialObserver { outages: Some(OutageRecorder::new(plan)), ..TrialObserver::default() }
+    }
+
+    /// Returns the downtime on the majority side up to `now`, and the judgement of the run.
+    fn judge(&mut self, plan: &Plan, now: Time) -> (Downtime, Recovery) {
+        let Some(recorder) = self.outages.take() else { return Default::default() };
+        let trace = recorder.into_trace(plan, now);
+        let downtime = trace.service.majority_history().downtime();
+        if !downtime.is_ongoing() && !self.has_dropped_replica {
+            return (downtime, Recovery::default());
+        }
+
+        let mut recovery = Recovery::of(&trace, Time::ZERO);
+        let mut timers = plan
+            .nodes
+            .iter()
+            .map(|node| Timing::new(node.config.version, node.config.node_timeout));
+        if timers.all(|timing| now.since(self.last_record_at) >= timing.max_idle_interval().span())
+        {
+            recovery.note_silence();
+        }
+        (downtime, recovery)
+    }
 }
 
 impl Observer for TrialObserver {
     fn subscription(&self) -> Subscription {
-        self.coverage.subscription().union(self.log.subscription())
+        let own = self.coverage.subscription().union(self.log.subscription());
+        self.outages.as_ref().map_or(own, |outages| own.union(outages.subscription()))
     }
 
     fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
         self.coverage.record(record, ids);
         self.log.record(record, ids);
+        if let Some(outages) = &mut self.outages {
+            outages.record(record, ids);
+        }
+        self.last_record_at = record.at;
         match record.payload {
             RecordPayload::Fault(_) => self.last_fault_at = record.at,
+            RecordPayload::Notice { notice: Notice::OutputLimitExceeded { .. }, .. } => {
+                self.has_dropped_replica = true;
+            }
             RecordPayload::Exited { node, .. } => {
                 self.stopped_at.insert(node, record.at);
             }
@@ -318,57 +360,47 @@ impl Observer for TrialObserver {
 }
 
 pub(crate) fn run(plan: &Plan, options: &Options) -> LoggedTrial {
-    run_with(plan, options, PromiseLog::new(plan))
+    run_with(plan, options, TrialObserver::default(), PromiseLog::new(plan))
 }
 
-/// Like [`run`], but also audits the workloads.
+fn run_and_record_service(plan: &Plan, options: &Options) -> LoggedTrial {
+    run_with(plan, options, TrialObserver::with_service(plan), PromiseLog::new(plan))
+}
+
+/// Like [`run_and_record_service`], but also audits the workloads.
 pub(crate) fn run_and_audit(plan: &Plan, options: &Options) -> LoggedTrial {
-    run_with(plan, options, PromiseLog::with_audit(plan))
+    run_with(plan, options, TrialObserver::with_service(plan), PromiseLog::with_audit(plan))
 }
 
-fn run_with(plan: &Plan, options: &Options, mut promises: PromiseLog<'_>) -> LoggedTrial {
-    let observer = Rc::new(RefCell::new(TrialObserver::default()));
+fn run_with(
+    plan: &Plan,
+    options: &Options,
+    observer: TrialObserver,
+    mut promises: PromiseLog<'_>,
+) -> LoggedTrial {
+    let observer = Rc::new(RefCell::new(observer));
     let finished =
         sim_runner::run_watched(plan, options, &mut promises, Some(Box::new(Rc::clone(&observer))));
     count_events(&finished.summary);
     build_logged_trial(plan, finished, observer.take(), promises)
 }
 
-fn run_and_record_service(plan: &Plan, options: &Options) -> LoggedTrial {
-    let observers = ObserversWithService(TrialObserver::default(), ServiceRecorder::new(plan));
-    let shared = Rc::new(RefCell::new(observers));
-    let mut promises = PromiseLog::new(plan);
-    let finished =
-        sim_runner::run_watched(plan, options, &mut promises, Some(Box::new(Rc::clone(&shared))));
-    count_events(&finished.summary);
-
-    // The world still holds the other reference.
-    let unused = ObserversWithService(TrialObserver::default(), ServiceRecorder::new(plan));
-    let ObserversWithService(observer, service) = shared.replace(unused);
-    let majority_downtime = service.finish(plan, &finished).majority_history().downtime();
-    LoggedTrial { majority_downtime, ..build_logged_trial(plan, finished, observer, promises) }
-}
-
-struct ObserversWithService(TrialObserver, ServiceRecorder);
-
-impl Observer for ObserversWithService {
-    fn subscription(&self) -> Subscription {
-        self.0.subscription().union(self.1.subscription())
-    }
-
-    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
-        self.0.record(record, ids);
-        self.1.record(record, ids);
-    }
+/// Replays a test case without its checks, and judges it as `sim whatif` does. Its faults begin at `start`.
+pub(crate) fn recovery(plan: &Plan, start: Time) -> Recovery {
+    let plan = promise::without_checks(plan);
+    let trace = Trace::of(&plan, &early_exit_options(), &mut Silence);
+    count_events(&trace.summary);
+    Recovery::of(&trace, start)
 }
 
 fn build_logged_trial(
     plan: &Plan,
     finished: Finished,
-    observer: TrialObserver,
+    mut observer: TrialObserver,
     promises: PromiseLog<'_>,
 ) -> LoggedTrial {
-    let TrialObserver { coverage, log, last_fault_at, stopped_at } = observer;
+    let (majority_downtime, recovery) = observer.judge(plan, finished.world.now());
+    let TrialObserver { coverage, log, last_fault_at, stopped_at, .. } = observer;
     let has_lasting_fault = stopped_at.values().any(|&at| Some(at) >= promises.setup_end)
         || WorldView(&finished.world).paths().impaired().next().is_some();
     let report = finished.report.unwrap_or_default();
@@ -389,7 +421,8 @@ fn build_logged_trial(
         workloads: promises.workloads,
         schedule_start: promises.schedule_start,
         setup_end: promises.setup_end,
-        majority_downtime: Downtime::default(),
+        majority_downtime,
+        recovery,
         has_lasting_fault,
         last_fault_at,
         has_cli_hang: false,
@@ -403,7 +436,6 @@ mod tests {
     use crate::campaign::Campaign;
     use crate::profile::Profile;
     use sim_core::Seed;
-    use sim_runner::Silence;
 
     fn compare_with_text(seeds: u64) {
         for (version, seed) in

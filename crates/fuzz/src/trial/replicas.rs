@@ -2,11 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use sim_analysis::trace::describe_sync_failure;
+use sim_analysis::trace::format::DisplayNames;
+use sim_analysis::trace::{Overflow, describe_sync_failure};
 use sim_engine::{NodeNo, World};
 use sim_node::SyncFailure;
 use sim_runner::WorldView;
 use sim_runner::interpreter::ClusterView;
+use sim_scenario::plan::Plan;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct UnsyncedReplica {
@@ -19,6 +21,15 @@ pub(crate) struct UnsyncedReplica {
 }
 
 impl UnsyncedReplica {
+    pub(crate) fn of_loop(resync_loop: &Overflow, plan: &Plan) -> UnsyncedReplica {
+        UnsyncedReplica {
+            replica: resync_loop.replica.0,
+            master: resync_loop.master.0,
+            reason: Some(resync_loop.describe(&DisplayNames::with_prefix(&plan.roster))),
+            has_wrong_credentials: false,
+        }
+    }
+
     /// Returns the first running replica of a running master that is neither in sync nor about to be.
     pub(super) fn first_in(world: &World) -> Option<UnsyncedReplica> {
         let view = WorldView(world);

@@ -73,7 +73,7 @@ pub(crate) use outcomes::{
 pub(crate) use output_check::CheckedOutput;
 pub(crate) use queries::QueryVerdict;
 pub(crate) use redirect_loop::runs_without_loop;
-pub(crate) use settling::{ListingSample, SettleDetector};
+pub(crate) use settling::{ListingSample, SettleDetector, quiet_period};
 pub(crate) use terminals::AwaitedCli;
 pub(crate) use truth::Truth;
 pub(crate) use variables::{find_in_shard, resolve_in};

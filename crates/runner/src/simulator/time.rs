@@ -2,15 +2,35 @@
 //! individual events.
 
 use crate::halt::{Halt, RunResult};
-use crate::options::LiveLogs;
+use crate::interpreter::{ScriptState, quiet_period};
+use crate::options::{LiveLogs, ScriptStatus};
 use crate::simulator::Runner;
 use crate::simulator::changes::ChangeDetector;
+use crate::simulator::view::WorldView;
 use sim_core::{Span, Time};
 use sim_engine::redis_cli::CliProcesses;
-use sim_engine::{NEVER, NodeNo, ProcessStatus, Simulation};
+use sim_engine::{NEVER, NodeNo, ProcessStatus, Simulation, World};
+use sim_scenario::plan::Plan;
 
 /// How often progress is reported, in virtual time.
 const PROGRESS_INTERVAL: Span = Span::millis(500);
+
+struct SampledScript<'a> {
+    plan: &'a Plan,
+    state: &'a ScriptState,
+    is_idle: bool,
+}
+
+impl ScriptStatus for SampledScript<'_> {
+    fn is_idle(&self) -> bool {
+        self.is_idle
+    }
+
+    fn quiet_period_end(&self, world: &World, since: Time) -> Time {
+        let has_redis_cli = false;
+        quiet_period::end(self.plan, self.state, &WorldView(world), since, has_redis_cli)
+    }
+}
 
 impl Runner<'_> {
     /// Advances virtual time to `target`. Fails if the run's time limit comes first.
@@ -232,7 +252,8 @@ impl Runner<'_> {
         // This runs after every event, so only compute `is_idle` if there is a sampler.
         let is_idle = self.sampler.is_some() && self.nothing_is_pending();
         if let Some(sampler) = &mut self.sampler {
-            let flow = sampler.sample(&mut self.simulation, is_idle);
+            let script = SampledScript { plan: self.plan, state: &self.script, is_idle };
+            let flow = sampler.sample(&mut self.simulation, &script);
             if flow.is_break() {
                 return Err(Halt::Cancelled);
             }

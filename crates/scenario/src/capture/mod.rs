@@ -92,6 +92,18 @@ pub(crate) struct Placement {
     pub(crate) zone: Option<String>,
 }
 
+impl Placement {
+    pub(crate) fn apply(all: &[Placement], cluster: &mut ListedCluster) {
+        for Placement { node, host, zone } in all {
+            let Some(node) = cluster.nodes.iter_mut().find(|it| it.address == *node) else {
+                continue;
+            };
+            node.facts.worker = host.clone().or(node.facts.worker.take());
+            node.facts.zone = zone.clone().or(node.facts.zone.take());
+        }
+    }
+}
+
 /// The parsed contents of the files that describe a cluster.
 #[derive(Debug, Clone)]
 pub struct Capture {
@@ -316,13 +328,8 @@ impl Capture {
     fn complete(&self, cluster: &mut ListedCluster) {
         cluster.deployment.chart = self.charts().next().and_then(|(_, chart)| chart.pods);
 
-        let Some(stated) = &self.stated else { return };
-        for Placement { node, host, zone } in &stated.placement {
-            let Some(node) = cluster.nodes.iter_mut().find(|it| it.address == *node) else {
-                continue;
-            };
-            node.facts.worker = host.clone().or(node.facts.worker.take());
-            node.facts.zone = zone.clone().or(node.facts.zone.take());
+        if let Some(stated) = &self.stated {
+            Placement::apply(&stated.placement, cluster);
         }
     }
 

@@ -93,16 +93,11 @@ impl Evidence {
 }
 
 pub fn headline() -> String {
-    let counts = Evidence::NewestServers.counts();
-    let [reported, related, unreported, limits, errors] = counts;
     format!(
-        "It has {} distinct problems, of which {} were reproduced on real servers ({REDIS} or {VALKEY}): {} bugs,\n\
-         {limits} limits of the design and {errors} operator errors. The Redis and Valkey issue trackers describe {reported} of these bugs,\n\
-         and problems similar to {related} more. A limited search found no report of the other {unreported}. A language model classified\n\
-         the problems and matched them to the reports; the maintainers of Redis and Valkey have not reviewed this.\n",
+        "It has {} distinct problems, of which {} were reproduced on real servers ({REDIS} or {VALKEY}). A language\n\
+         model classified them; the maintainers of Redis and Valkey have not reviewed this.\n",
         RootCause::all().len(),
-        counts.iter().sum::<usize>(),
-        reported + related + unreported,
+        Evidence::NewestServers.counts().iter().sum::<usize>(),
     )
 }
 

@@ -4,9 +4,9 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use sim_advice::trial::TrialRunner;
 use sim_advice::whatif::WhatifQuestion;
 use sim_analysis::sweep::Distribution;
+use sim_analysis::trial::TrialRunner;
 use sim_core::Span;
 use sim_scenario::draft;
 

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use sim_advice::trial::TrialRunner;
 use sim_advice::whatif::{Advice, Prediction, WhatifQuestion};
+use sim_analysis::trial::TrialRunner;
 use sim_core::{Span, args};
 use sim_scenario::draft;
 use sim_servers::process::RespClient;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use sim_advice::trial::key_in;
+use sim_analysis::trial::key_in;
 use sim_core::{Args, Reply, Slot, Span, Time, args};
 use sim_engine::{ClientEvent, ClientNo, NodeNo, Paths, Site};
 use sim_servers::virtual_time::ClientNetwork;

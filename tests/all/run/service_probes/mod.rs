@@ -14,7 +14,7 @@ use std::rc::Rc;
 use sim_core::{Span, Time};
 use sim_engine::{ServiceLog, ServiceRecord, Simulation};
 use sim_fuzz::Profile;
-use sim_runner::{Options, Sampler, Silence};
+use sim_runner::{Options, Sampler, ScriptStatus, Silence};
 
 use crate::support::size::extended;
 use clients::ProbingClients;
@@ -39,7 +39,7 @@ impl Sampler for ProbeSampler {
         self.due.since(self.now)
     }
 
-    fn sample(&mut self, simulation: &mut Simulation, _: bool) -> ControlFlow<()> {
+    fn sample(&mut self, simulation: &mut Simulation, _: &dyn ScriptStatus) -> ControlFlow<()> {
         self.now = simulation.now();
         if self.now >= self.due {
             self.due = self.clients.act(&mut simulation.world);

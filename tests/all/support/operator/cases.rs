@@ -1,6 +1,6 @@
 //! Closed loops for histories in which the obvious repair loses keys.
 
-use sim_advice::trial::key_in;
+use sim_analysis::trial::key_in;
 use sim_core::Slot;
 
 use super::cluster::{Backend, TestCluster};

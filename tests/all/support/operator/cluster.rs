@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::ops::ControlFlow;
 
 use sim_advice::diagnosis::Diagnosis;
-use sim_advice::trial::key_in;
+use sim_analysis::trial::key_in;
 use sim_core::Slot;
 use sim_fuzz::trial::load;
 use sim_runner::{Job, Options, Record, RecordEvent, Sink};

@@ -1,7 +1,8 @@
 //! Describes the placement of nodes on hosts and in zones, and what is unknown about it.
 
-use crate::diagnosis::{Diagnosis, LossUnit, ZoneProblem, ZoneRisk};
+use crate::diagnosis::{Diagnosis, ZoneProblem, ZoneRisk};
 use crate::report::words::join_names;
+use sim_analysis::domains::DomainKind;
 use sim_scenario::listing::{ListedCluster, ListedNode};
 
 /// The maximum number of nodes to name in a caveat.
@@ -136,16 +137,8 @@ pub(super) fn machine(diagnosis: &Diagnosis, id: Option<&sim_core::NodeId>) -> S
     node.map_or_else(String::new, ListedNode::machine)
 }
 
-pub(super) fn unit_name(unit: LossUnit) -> &'static str {
-    match unit {
-        LossUnit::Node => "node",
-        LossUnit::Host => "host",
-        LossUnit::Zone => "zone",
-    }
-}
-
-pub(super) fn spare_replica_advice(unit: LossUnit) -> String {
-    let place = if unit == LossUnit::Zone { "in another zone" } else { "on another host" };
+pub(super) fn spare_replica_advice(unit: DomainKind) -> String {
+    let place = if unit == DomainKind::Zone { "in another zone" } else { "on another host" };
     format!(
         "Add a replica {place} to each such shard. Or lower `min-replicas-to-write`, which lets a \
          partitioned master accept more writes that are then lost."

@@ -243,6 +243,14 @@ impl DiagnosisReport<'_> {
                 slots_with_verb(&affected_slots),
                 self.describe_nofailover(masters)
             ),
+            Problem::NoFailover(masters) if self.diagnosis.has_eligible_replica(masters) => {
+                format!(
+                    "{}: if the host or the zone of {}{names} fails, its slots can stay unavailable \
+                 until you intervene.",
+                    self.describe_nofailover(masters),
+                    if is_one { "" } else { "one of " }
+                )
+            }
             Problem::NoFailover(masters) => format!(
                 "{}: if {}{names} fails, its slots stay unavailable until you intervene.",
                 self.describe_nofailover(masters),
@@ -251,7 +259,7 @@ impl DiagnosisReport<'_> {
             Problem::NoSpareReplica(unit, _) => format!(
                 "{names} {has_or_have} no replica to spare: the loss of one {} can leave a shard with \
                  fewer replicas than min-replicas-to-write ({}), so that its writes fail.",
-                placement::unit_name(*unit),
+                unit.singular_name(),
                 self.diagnosis.min_replicas()
             ),
             Problem::LostAddress(id) => self.describe_lost_address(*id, &affected_slots),

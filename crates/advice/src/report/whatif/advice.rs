@@ -11,6 +11,7 @@ use crate::report::words::{access_reminder, join_names};
 use crate::whatif::advice::Repair;
 use crate::whatif::prediction::Instruction;
 use crate::whatif::{self, Advice, FaultOutcome, Prediction, SortedSample, roles_at_end};
+use sim_analysis::remedy::{Change, Remedy};
 use sim_analysis::trace::format::capitalize;
 use sim_core::{Rule, Span};
 use sim_engine::NodeNo;
@@ -24,7 +25,7 @@ impl WhatifReport<'_> {
         let all_advice = &self.prediction.advice;
         let is_stuck = matches!(
             self.prediction.verdict,
-            FaultOutcome::Stuck(_) | FaultOutcome::RecoversInSomeRuns(_)
+            FaultOutcome::Stuck | FaultOutcome::RecoversInSomeRuns
         );
         if is_stuck && !all_advice.iter().any(is_remedy) {
             write_labelled(out, "Do", &self.advice_without_remedy())?;
@@ -154,21 +155,8 @@ impl WhatifReport<'_> {
                 );
                 write_labelled(out, "Later", &text)
             }
-            Advice::AppendOnly { lost } => {
-                let text = format!(
-                    "Set appendonly yes, and run CONFIG REWRITE ({} in simulation). Without AOF, a restarted master only has its last RDB snapshot, if any.",
-                    describe_losses(lost)
-                );
-                write_labelled(out, "Later", &text)
-            }
-            Advice::MinReplicas { lost } => {
-                let text = format!(
-                    "Set min-replicas-to-write 1 and min-replicas-max-lag 2 to reduce the loss \
-                        to {} writes. The trade-off: a master rejects writes while it has no \
-                        healthy replica.",
-                    count(lost.median())
-                );
-                write_labelled(out, "Later", &text)
+            Advice::Reconfigure { remedy, lost } => {
+                write_labelled(out, "Later", &describe_reconfiguration(remedy, lost))
             }
         }
     }
@@ -210,7 +198,7 @@ impl WhatifReport<'_> {
         write_labelled(out, "", &format!("{other_shards}{result}"))
     }
 
-    /// Counts the masters with slots that are down at the end of the witness run.
+    /// Counts the masters with slots that are down at the end of the representative run.
     fn failed_slot_owners(&self) -> usize {
         let Some(run) = self.prediction.trial.representative_run() else { return 0 };
         let roles = roles_at_end(&self.prediction.plan, run);
@@ -453,6 +441,30 @@ fn error_check(prediction: &Prediction, replica: NodeNo) -> String {
 fn is_remedy(advice: &Advice) -> bool {
     use Advice::{ForceFailover, Repair, Start, TakeOver};
     matches!(advice, TakeOver { .. } | ForceFailover { .. } | Start { .. } | Repair { .. })
+}
+
+/// States a remedy, its result, and its price.
+fn describe_reconfiguration(remedy: &Remedy, lost: &SortedSample<u64>) -> String {
+    let mut text = format!("Use {remedy} ({} in simulation).", describe_losses(lost));
+    for change in &remedy.0 {
+        text += match change {
+            Change::AllowFailover => " A replica then takes over by itself.",
+            Change::Wait(_) => {
+                " The trade-off: no write is confirmed while too few replicas are up."
+            }
+            Change::MinReplicas(_) => {
+                " The trade-off: a master rejects writes while it has too few healthy replicas."
+            }
+            Change::AppendOnly { fsync_always: true } => {
+                " The trade-off: every write waits for the disk."
+            }
+            Change::AppendOnly { fsync_always: false } => {
+                " Run CONFIG REWRITE too. Without AOF, a restarted master only has its last RDB snapshot, if any."
+            }
+            _ => "",
+        };
+    }
+    text
 }
 
 fn describe_repair(repair: &Repair) -> String {

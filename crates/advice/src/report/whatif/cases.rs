@@ -3,22 +3,16 @@
 use std::cmp::Reverse;
 use std::io::{self, Write};
 
-use crate::report::whatif::words::{
-    WrappingWriter, approx_duration, share, share_of_slots, slots_of, write_paragraph,
-};
-use crate::report::whatif::{HIGHLIGHT, RUNS_FOR_P99, assumptions, start};
+use crate::report::whatif::words::{WrappingWriter, share_of_slots, slots_of, write_paragraph};
+use crate::report::whatif::{HIGHLIGHT, assumptions, start};
 use crate::report::words::join_names;
-use crate::trial::TrialRun;
-use crate::trial::healing::Heal;
-use crate::whatif::{FaultOutcome, NoRecoveryReason, Prediction, names, pods};
+use crate::whatif::{FaultOutcome, Prediction, names, pods};
+use sim_analysis::report::domain_table::{DomainRow, DomainTable, Recovers};
+use sim_analysis::trace::OutageReason;
+use sim_analysis::trial::{Heal, Outcome};
 use sim_core::{SharedSort, Span};
 use sim_engine::NodeNo;
-use sim_runner::report::{Column, Width, count, padded_row};
-
-/// The number of rows shown when the table is truncated.
-const ROWS_MAX: usize = 8;
-/// The cell text shown when the cluster does not recover.
-const NO_RECOVERY_CELL: &str = "NO";
+use sim_runner::report::{Width, count};
 
 /// The headline for a cluster that is down before any fault is injected.
 pub(super) const ALREADY_DOWN: &str = "Redis is already down: some slots are unavailable before the fault. Fix that first, then rerun this command.";
@@ -142,7 +136,7 @@ impl Prediction {
 
     /// Returns the longest node timeout in the cluster.
     pub(super) fn node_timeout(&self) -> Span {
-        crate::whatif::node_timeout(&self.plan)
+        self.plan.longest_node_timeout()
     }
 
     /// Returns true if the cluster only recovers once the failed nodes come back.
@@ -154,7 +148,7 @@ impl Prediction {
     /// Returns the heal that restored service, for each run that needed one.
     pub(super) fn awaited_heals(&self) -> impl Iterator<Item = &Heal> {
         let recovered = self.trial.results().iter().filter(|run| run.has_recovered());
-        recovered.filter_map(TrialRun::awaited_heal)
+        recovered.filter_map(Outcome::awaited_heal)
     }
 
     /// Returns the number of runs in which service returns only once the network has healed.
@@ -219,27 +213,8 @@ impl CaseTable<'_> {
         let mut cases: Vec<&WhatifCaseResult> = self.results.iter().collect();
         cases.shared_sort_by_key(|case| Reverse(case.prediction.severity()));
 
-        let longest_name = cases.iter().map(|case| case.name.len()).max().unwrap_or(0);
-        let columns = CaseColumns {
-            width: longest_name.max(self.kind.len()),
-            p99: cases.iter().all(|case| case.prediction.trial.runs() >= RUNS_FOR_P99),
-        };
-        let header = [self.kind, "recovers", "slots down", "median", "p99", "worst"];
-        columns.print(out, header, "details")?;
-
-        // Summarising a single row would save no space.
-        let limit = if cases.len() > ROWS_MAX + 1 { ROWS_MAX } else { cases.len() };
-        let (shown, omitted) = cases.split_at(limit);
-        for case in shown {
-            columns.row(case, out)?;
-        }
-        if !omitted.is_empty() {
-            let are_harmless =
-                omitted.iter().all(|case| case.prediction.verdict == FaultOutcome::NoImpact);
-            let summary = if are_harmless { "no outage" } else { "none worse than those above" };
-            writeln!(out, "{} more, {summary}", omitted.len())?;
-        }
-        Ok(())
+        let rows = cases.into_iter().map(table_row).collect();
+        DomainTable { kind: self.kind, rows, highlight: Some(HIGHLIGHT) }.write(out.width, out)
     }
 
     fn describe_runs(&self) -> String {
@@ -280,9 +255,14 @@ impl CaseTable<'_> {
             text += &format!(" Without {}, keys are LOST.", join_case_names(&losing));
         }
 
-        let stuck = self.select(|prediction| !prediction.is_survived());
+        let stuck = self.select(|it| !it.is_survived() && it.verdict != FaultOutcome::Undecided);
         if !stuck.is_empty() {
             text += &format!(" {}.", describe_outage(&stuck));
+        }
+
+        let undecided = self.select(|prediction| prediction.verdict == FaultOutcome::Undecided);
+        if !undecided.is_empty() {
+            text += &format!(" Without {}, the result is undecided.", join_case_names(&undecided));
         }
 
         let down_until_return = self.select(Prediction::needs_restart);
@@ -346,77 +326,23 @@ fn join_case_names(tried: &[&WhatifCaseResult]) -> String {
     join_names(&names).replace(" and ", " or ")
 }
 
-/// The column layout of the table.
-#[derive(Clone, Copy)]
-struct CaseColumns {
-    /// The width of the name column.
-    width: usize,
-    /// Whether to show the p99 column.
-    p99: bool,
-}
-
-impl CaseColumns {
-    fn print(self, out: &mut WrappingWriter<'_>, cells: [&str; 6], reason: &str) -> io::Result<()> {
-        let [name, recovers, keys, median, p99, worst] = cells;
-        let times = if self.p99 { vec![median, p99, worst] } else { vec![median, worst] };
-        let times = padded_row(&vec![Column::right(6).gap(1); times.len()], &times);
-        self.line(out, [name, recovers, keys, &times], reason)
-    }
-
-    /// Writes one row, wrapping the last column onto further lines if necessary.
-    fn line(self, out: &mut WrappingWriter<'_>, cells: [&str; 4], details: &str) -> io::Result<()> {
-        let times = Column::right(if self.p99 { 21 } else { 14 }).gap(1);
-        let columns = [Column::left(self.width), Column::left(9), Column::left(10), times];
-        let mut line = padded_row(&columns, &cells) + "  ";
-
-        // Measure the line before adding escape codes, which take no space.
-        let indent = line.chars().count();
-        let [_, recovers, ..] = cells;
-        if recovers == NO_RECOVERY_CELL {
-            line = line.replacen(
-                NO_RECOVERY_CELL,
-                &format!("{HIGHLIGHT}{NO_RECOVERY_CELL}{HIGHLIGHT:#}"),
-                1,
-            );
-        }
-
-        let detail_lines = out.width.minus(indent).wrap_lines(details);
-        if let Some(first) = detail_lines.first() {
-            line += first;
-        }
-        writeln!(out, "{}", line.trim_end())?;
-        for continuation in detail_lines.iter().skip(1) {
-            writeln!(out, "{:indent$}{continuation}", "")?;
-        }
-        Ok(())
-    }
-
-    /// Writes the table row of one case: whether it recovers, the slots affected and the outage.
-    fn row(self, case: &WhatifCaseResult, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let WhatifCaseResult { name, prediction } = case;
-        let shards = prediction.most_affected();
-        let details = short_explanation(prediction);
-        let share = share(&prediction.plan, &prediction.simultaneously_down(&shards));
-        let slots_down = if share == "100 %" { "all" } else { &share };
-
-        if !prediction.is_survived() {
-            let recovers = if matches!(prediction.verdict, FaultOutcome::RecoversInSomeRuns(_)) {
-                "sometimes"
-            } else {
-                NO_RECOVERY_CELL
-            };
-            return self.line(out, [name, recovers, slots_down, "indefinitely"], &details);
-        }
-
-        let outage = prediction.trial.outage(&shards);
-        if outage.worst() == Span::ZERO {
-            return self.print(out, [name, "yes", "-", "-", "-", "-"], &details);
-        }
-
-        let [median, p99, worst] =
-            [50, 99, 100].map(|percent| approx_duration(outage.percentile(percent)));
-        let recovers = if prediction.needs_healing() { "on heal" } else { "yes" };
-        self.print(out, [name, recovers, slots_down, &median, &p99, &worst], &details)
+fn table_row(WhatifCaseResult { name, prediction }: &WhatifCaseResult) -> DomainRow {
+    let recovers = match prediction.verdict {
+        FaultOutcome::AlreadyDown | FaultOutcome::Stuck => Recovers::No,
+        FaultOutcome::RecoversInSomeRuns => Recovers::Sometimes,
+        FaultOutcome::Undecided => Recovers::Undecided,
+        _ if prediction.needs_healing() => Recovers::OnHeal,
+        FaultOutcome::Recovers | FaultOutcome::NoImpact => Recovers::Yes,
+    };
+    let shards = prediction.most_affected();
+    let down = prediction.simultaneously_down(&shards).into_iter();
+    DomainRow {
+        name: name.clone(),
+        recovers,
+        slots: down.map(|shard| u32::from(prediction.plan.masters[shard].slots.len())).sum(),
+        outage: prediction.trial.outage(&shards),
+        details: short_explanation(prediction),
+        is_harmless: prediction.verdict == FaultOutcome::NoImpact,
     }
 }
 
@@ -438,25 +364,9 @@ fn short_explanation(prediction: &Prediction) -> String {
 
 /// Returns a short explanation of the verdict, for the table's `details` column.
 fn cause(prediction: &Prediction) -> String {
-    match &prediction.verdict {
-        FaultOutcome::Stuck(NoRecoveryReason::NewNodeIds(_)) => {
-            "master back with a new ID".to_owned()
-        }
-        FaultOutcome::Stuck(NoRecoveryReason::AddressesChanged(_)) => {
-            "new addresses are unknown".to_owned()
-        }
-        FaultOutcome::Stuck(NoRecoveryReason::TooFewReplicas(_)) => {
-            "too few replicas to write".to_owned()
-        }
-        FaultOutcome::Stuck(NoRecoveryReason::NotPromoted(_)) => "no replica is elected".to_owned(),
-        FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running: 0, total: 1 }) => {
-            "the only master with slots".to_owned()
-        }
-        FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running, total }) => {
-            format!("{} of {total} masters down: no quorum", total - running)
-        }
-        FaultOutcome::Stuck(NoRecoveryReason::NoEligibleReplica(masters)) => {
-            describe_missing_replicas(prediction, masters)
+    match prediction.verdict {
+        FaultOutcome::Stuck | FaultOutcome::RecoversInSomeRuns | FaultOutcome::Undecided => {
+            OutageReason::summarise(prediction.reasons(), &prediction.reason_names)
         }
         FaultOutcome::AlreadyDown => "cluster already down".to_owned(),
         _ if prediction.stalls() => "STALLS".to_owned(),
@@ -464,24 +374,6 @@ fn cause(prediction: &Prediction) -> String {
         FaultOutcome::NoImpact if prediction.down.is_empty() => String::new(),
         FaultOutcome::NoImpact => "only replicas down".to_owned(),
         _ => describe_failovers(prediction),
-    }
-}
-
-fn describe_missing_replicas(prediction: &Prediction, masters: &[NodeNo]) -> String {
-    let &[master] = masters else {
-        return format!("{} masters with no eligible replica", masters.len());
-    };
-    let address = names::node(&prediction.plan, master);
-    let shard = prediction.plan.masters.iter().find(|shard| shard.node == master);
-    let replicas = shard.map_or(&[][..], |shard| &shard.replicas);
-
-    if replicas.iter().any(|replica| !prediction.down.contains(replica)) {
-        return format!("{address}: replica has failover disabled");
-    }
-    match replicas.len() {
-        0 => format!("{address} has no replica"),
-        1 => format!("{address} and its only replica down"),
-        _ => format!("{address} and all its replicas down"),
     }
 }
 

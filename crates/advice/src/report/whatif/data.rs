@@ -2,16 +2,13 @@
 
 use std::io;
 
-use crate::report::whatif::words::{
-    WrappingWriter, approx_duration, names, slots_of, with_verb, write_labelled,
-};
+use crate::report::whatif::words::{WrappingWriter, approx_duration, slots_of, write_labelled};
 use crate::report::whatif::{WhatifCaseResult, WhatifReport};
 use crate::report::words::join_names;
 use crate::whatif::{self, Prediction, data};
 use sim_analysis::trace::format::approx_bytes;
 use sim_analysis::unknowns::{FASTEST_SPEED, SLOWEST_SPEED};
 use sim_engine::NodeNo;
-use sim_node::ExceededLimit;
 use sim_scenario::Provenance;
 use sim_scenario::step::Readiness;
 use sim_store::keys::Ballast;
@@ -150,7 +147,7 @@ impl WhatifReport<'_> {
         let Prediction { plan, trial, .. } = self.prediction;
         let Some(run) = trial.representative_run() else { return Ok(()) };
         let mut shards = run.shards.iter();
-        if !shards.any(|shard| shard.replica_gap.has_lost_master && !shard.outages.is_empty()) {
+        if !shards.any(|shard| shard.replica_gap.has_lost_master && !shard.outages().is_empty()) {
             return Ok(());
         }
 
@@ -169,28 +166,22 @@ impl WhatifReport<'_> {
     }
 
     fn explain_resync_loop(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let Prediction { plan, trial, .. } = self.prediction;
-        for run in trial.results() {
-            let limit_of = |node: NodeNo| run.nodes[node.index()].phases.loop_limit;
-            let replicas = Vec::from_iter(plan.roster.all().filter(|&it| limit_of(it).is_some()));
-            let limit = match replicas.first().copied().and_then(limit_of) {
-                Some(ExceededLimit::Hard(bytes)) => {
-                    format!("hard limit of {}", approx_bytes(bytes))
-                }
-                Some(ExceededLimit::Soft(bytes)) => {
-                    format!("soft limit of {}", approx_bytes(bytes))
-                }
-                None => continue,
-            };
-            let text = format!(
-                "{} one full resync after another. The writes during each exceed the {limit} in \
-                 client-output-buffer-limit replica, so the master drops the connection. Raise that \
-                 limit.",
-                with_verb(&names(plan, &replicas), "starts", "start")
-            );
-            return write_labelled(out, "Loop", &text);
+        let Prediction { trial, reason_names: names, .. } = self.prediction;
+        let mut loops = trial.results().iter().map(|run| &run.recovery.resync_loops[..]);
+        let Some([first, others @ ..]) = loops.find(|loops| !loops.is_empty()) else {
+            return Ok(());
+        };
+
+        let mut text = format!(
+            "{} does not sync, because {}.",
+            names.name(first.replica),
+            first.describe(names)
+        );
+        if !others.is_empty() {
+            let replicas = Vec::from_iter(others.iter().map(|other| other.replica));
+            text += &format!(" The same happens to {}.", names.list(&replicas));
         }
-        Ok(())
+        write_labelled(out, "Loop", &format!("{text} Raise that limit."))
     }
 
     /// States the speeds, if any node has saved, loaded or synced its data.

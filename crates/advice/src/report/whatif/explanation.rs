@@ -4,18 +4,17 @@ use std::io;
 
 use crate::diagnosis::Diagnosis;
 use crate::report::diagnosis::{DiagnosisReport, PossibleOutage};
-use crate::report::whatif::stuck::{earlier_failovers, explain_no_failover};
 use crate::report::whatif::words::{
     WrappingWriter, approx_duration, with_verb, write_command, write_labelled, write_paragraph,
 };
 use crate::report::whatif::{WhatifReport, display_names, sides};
-use crate::trial::TrialRun;
-use crate::whatif::{
-    FaultOutcome, NoRecoveryReason, Prediction, faults, names, roles_at, roles_at_end,
-};
+use crate::report::words::join_names;
+use crate::whatif::{FaultOutcome, Prediction, faults, names};
+use sim_analysis::trace::OutageReason;
 use sim_analysis::trace::format::capitalize;
 use sim_analysis::trace::service_text;
-use sim_core::{Span, majority};
+use sim_analysis::trial::Outcome;
+use sim_core::majority;
 use sim_engine::NodeNo;
 use sim_node::{Access, DownReason, UnavailableCause};
 use sim_runner::report::{Width, shell};
@@ -25,95 +24,71 @@ use sim_scenario::step::{ProcessAction, Step};
 impl WhatifReport<'_> {
     /// Writes the `Why` paragraph, which explains the verdict from a representative run.
     pub(super) fn write_explanation(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let Prediction { plan, trial, down, .. } = self.prediction;
-        let Some(run) = trial.representative_run() else { return Ok(()) };
-
-        match &self.prediction.verdict {
-            FaultOutcome::Stuck(_) | FaultOutcome::RecoversInSomeRuns(_) => {
-                let final_roles = roles_at_end(plan, run);
-                let intro = earlier_failovers(plan, &final_roles, down);
-                explain_no_failover(
-                    &intro,
-                    &final_roles,
-                    &NoRecoveryReason::of_trial(plan, trial),
-                    down,
-                    out,
-                )
+        let Some(run) = self.prediction.trial.representative_run() else { return Ok(()) };
+        match self.prediction.verdict {
+            FaultOutcome::Stuck | FaultOutcome::RecoversInSomeRuns | FaultOutcome::Undecided => {
+                self.write_reasons(run, out)
             }
-            FaultOutcome::AlreadyDown => self.explain_existing_outage(out),
-            FaultOutcome::Recovers if self.prediction.needs_healing() => {
-                self.explain_healing(run, out)
+            FaultOutcome::AlreadyDown => {
+                let is_explained = write_outages(&Diagnosis::of(&self.question.cluster), out)?;
+                if is_explained { Ok(()) } else { self.write_reasons(run, out) }
             }
-            FaultOutcome::Recovers if sides::accepts_doomed_writes(self.prediction) => {
-                self.explain_doomed_writes(run, out)
-            }
-            FaultOutcome::Recovers => {
-                let is_explained = self.try_explain_long_outage(run, out)?;
-                if is_explained { Ok(()) } else { self.explain_failover(out) }
-            }
+            FaultOutcome::Recovers => self.explain_recovery(run, out),
             FaultOutcome::NoImpact => Ok(()),
         }
     }
 
-    /// Explains why service does not return while a partition lasts.
-    fn explain_healing(&self, run: &TrialRun, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let Prediction { plan, down_nodes, .. } = self.prediction;
-        let Some(heal) = self.prediction.awaited_heals().next() else { return Ok(()) };
-        let lost = [&heal.cut_off[..], down_nodes].concat();
-        let has_lost_master = plan.masters.iter().any(|master| lost.contains(&master.node));
-        let has_too_few_replicas = plan.masters.iter().any(|master| {
-            let nodes = master.replicas.iter().chain([&master.node]);
-            let running = nodes.filter(|node| !lost.contains(node)).count();
-            running <= plan.nodes[master.node.index()].config.required_replicas() as usize
-        });
-        let is_majority_unreachable = plan.masters.iter().any(|master| {
-            !lost.contains(&master.node) && heal.unreachable_nodes.contains(&master.node)
-        });
-
-        let text = match NoRecoveryReason::of(plan, &lost) {
-            NoRecoveryReason::NoMajority { running, total } => format!(
-                "No side has more than {running} of the {total} masters, and the quorum is {}, so no \
-                 replica can be elected.",
-                majority(total)
-            ),
-            NoRecoveryReason::NoEligibleReplica(masters) => format!(
-                "{} no replica on the majority side that may fail over.",
-                with_verb(&display_names(plan, &masters), "has", "have")
-            ),
-            _ if has_too_few_replicas => {
-                "A master on the majority side has fewer replicas there than min-replicas-to-write \
-                 requires."
-                    .to_owned()
-            }
-            _ if has_lost_master && !is_majority_unreachable => {
-                format!(
-                    "{} after {}, before a failover has restored service.",
-                    capitalize(self.prediction.awaited_heal_name()),
-                    approx_duration(heal.after)
-                )
-            }
-            _ if is_majority_unreachable => {
-                "The clients are cut off from a master that the majority of masters still reaches, \
-                 so no replica replaces it."
-                    .to_owned()
-            }
-            _ => {
-                "A master loses contact with some of the others, and no failover restores service."
-                    .to_owned()
-            }
-        };
-        write_labelled(out, "Why", &text)?;
-        if sides::accepts_doomed_writes(self.prediction) {
-            self.explain_doomed_writes(run, out)?;
+    /// Writes the reasons that the nodes have recorded in `run`, if there are any.
+    fn write_reasons(&self, run: &Outcome, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        if run.recovery.reasons.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        let reasons = run.recovery.describe(&self.prediction.reason_names);
+        write_labelled(out, "Why", &(self.describe_earlier_failovers(run) + &reasons))
     }
 
-    fn explain_doomed_writes(
-        &self,
-        run: &TrialRun,
-        out: &mut WrappingWriter<'_>,
-    ) -> io::Result<()> {
+    /// Returns a sentence, with a space after it, on the promoted replicas that have failed in turn.
+    fn describe_earlier_failovers(&self, run: &Outcome) -> String {
+        let masters = run.shards.iter().filter_map(|shard| Some(shard.successors.last()?.1));
+        let failed = masters.filter(|master| run.down.contains(master));
+        let names = Vec::from_iter(failed.map(|master| names::node(&self.prediction.plan, master)));
+        match &names[..] {
+            [] => String::new(),
+            [name] => format!("An earlier failover has made {name} a master. "),
+            _ => format!("Earlier failovers have made {} masters. ", join_names(&names)),
+        }
+    }
+
+    /// Explains the outage of a cluster that recovers. An obstacle counts if the outage awaits a heal,
+    /// or outlasts the node timeout.
+    fn explain_recovery(&self, run: &Outcome, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        let mut runs = self.prediction.trial.results().iter();
+        let awaiting_heal = runs.find_map(|run| Some((run, run.awaited_heal()?)));
+        let outages = run.shards.iter().flat_map(|shard| shard.outages());
+        let is_long =
+            outages.map(|outage| outage.length()).max() > Some(self.prediction.node_timeout());
+        let has_doomed_writes = sides::accepts_doomed_writes(self.prediction);
+
+        match awaiting_heal {
+            Some((run, heal)) if run.recovery.reasons.is_empty() => {
+                let healing = capitalize(self.prediction.awaited_heal_name());
+                let after = approx_duration(heal.after);
+                let text =
+                    format!("{healing} after {after}, before a failover has restored service.");
+                write_labelled(out, "Why", &text)?;
+            }
+            Some((run, _)) => self.write_reasons(run, out)?,
+            // Split votes only prolong some runs, so the failover explains the others.
+            None if is_long && run.recovery.reasons.iter().any(OutageReason::is_lasting) => {
+                self.write_reasons(run, out)?;
+            }
+            None if has_doomed_writes => {}
+            None => self.explain_failover(out)?,
+        }
+        if has_doomed_writes { self.explain_doomed_writes(run, out) } else { Ok(()) }
+    }
+
+    fn explain_doomed_writes(&self, run: &Outcome, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let mut text = "A partitioned master keeps accepting writes until it detects the \
             partition. Meanwhile a replica is promoted without those writes, and they are \
             discarded when the partition heals."
@@ -121,13 +96,14 @@ impl WhatifReport<'_> {
 
         let cause = self.main_cause(run).and_then(Access::cause);
         if cause == Some(UnavailableCause::ClusterDown(DownReason::Minority)) {
-            text += " The old master replies CLUSTERDOWN, not MOVED, so its clients stay with it.";
+            text += " The old master replies CLUSTERDOWN, not MOVED, so its clients stay with it unless \
+                they refresh their slot map.";
         }
         write_labelled(out, "Why", &text)
     }
 
     /// Returns the state of the shard that took longest to recover.
-    fn main_cause(&self, run: &TrialRun) -> Option<Access> {
+    fn main_cause(&self, run: &Outcome) -> Option<Access> {
         let shards = self.prediction.most_affected().into_iter().map(|shard| &run.shards[shard]);
         shards.max_by_key(|shard| shard.recovered_after())?.details.cause
     }
@@ -135,7 +111,7 @@ impl WhatifReport<'_> {
     /// Points out that a temporary outage mostly affected writes alone.
     pub(super) fn explain_write_failures(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let Some(run) = self.prediction.trial.representative_run() else { return Ok(()) };
-        if !run.has_recovered() || run.shards.iter().all(|shard| shard.outages.is_empty()) {
+        if !run.has_recovered() || run.shards.iter().all(|shard| shard.staying.outages.is_empty()) {
             return Ok(());
         }
         let Some(Access::WritesPostponed(cause) | Access::WritesRefused(cause)) =
@@ -149,62 +125,14 @@ impl WhatifReport<'_> {
         write_labelled(out, "Note", &format!("Reads still worked while {reason}{setting}."))
     }
 
-    /// Writes what prevents a failover during the longest outage, if that exceeds the node timeout.
-    /// Returns false, without writing anything, if there is no such cause.
-    fn try_explain_long_outage(
-        &self,
-        run: &TrialRun,
-        out: &mut WrappingWriter<'_>,
-    ) -> io::Result<bool> {
-        let outages = run.shards.iter().flat_map(|shard| &shard.outages);
-        let Some(longest) = outages.max_by_key(|outage| outage.length()) else { return Ok(false) };
-        if longest.length() <= self.prediction.node_timeout() {
-            return Ok(false);
-        }
-
-        let midpoint = longest.from + Span(longest.length().0 / 2);
-        let roles = roles_at(&self.prediction.plan, run, Some(midpoint));
-        let down = run.absent_at(midpoint);
-        let reason = NoRecoveryReason::of(&roles, down);
-
-        let duration_note = match reason {
-            NoRecoveryReason::NoMajority { .. } => {
-                "The outage lasts until enough masters are back to form a quorum. "
-            }
-            NoRecoveryReason::NoEligibleReplica(_) => "",
-            _ => return Ok(false),
-        };
-        let intro =
-            format!("{duration_note}{}", earlier_failovers(&self.prediction.plan, &roles, down));
-        explain_no_failover(&intro, &roles, &reason, down, out)?;
-        Ok(true)
-    }
-
-    /// Explains an existing outage, using the findings of `sim diagnose` if there are any.
-    fn explain_existing_outage(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let is_explained = write_outages(&Diagnosis::of(&self.question.cluster), out)?;
-        if is_explained {
-            return Ok(());
-        }
-
-        let Prediction { plan, trial, .. } = self.prediction;
-        let absent = plan.absent();
-        let reason =
-            match (NoRecoveryReason::of(plan, &absent), NoRecoveryReason::of_trial(plan, trial)) {
-                (NoRecoveryReason::Unknown, simulated @ NoRecoveryReason::TooFewReplicas(_)) => {
-                    simulated
-                }
-                (from_topology, _) => from_topology,
-            };
-        explain_no_failover("", plan, &reason, &absent, out)
-    }
-
     /// Explains which replicas were promoted, or why no failover was needed.
     fn explain_failover(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let Prediction { trial, affected_masters, .. } = self.prediction;
         let mut outcomes = affected_masters.iter().flat_map(|&shard| trial.outcomes(shard));
         if !affected_masters.is_empty() && outcomes.all(|outcome| outcome.promoted.is_some()) {
-            let text = self.describe_slow_restart() + &self.describe_promotions();
+            let text = self.describe_slow_restart()
+                + &self.describe_promotions()
+                + &self.describe_slowest_run();
             return write_labelled(out, "Why", &text);
         }
 
@@ -224,6 +152,20 @@ impl WhatifReport<'_> {
             return write_labelled(out, "Why", &self.describe_quick_return());
         }
         Ok(())
+    }
+
+    /// Returns a sentence, after a space, on the obstacle in the run with the longest outage, if any.
+    fn describe_slowest_run(&self) -> String {
+        let longest = |run: &&Outcome| {
+            run.shards.iter().flat_map(|shard| shard.outages()).map(|outage| outage.length()).max()
+        };
+        let slowest = self.prediction.trial.results().iter().max_by_key(longest);
+        match slowest.and_then(|run| run.recovery.reasons.first()) {
+            Some(reason) => {
+                format!(" In the slowest run, {}.", reason.clause(&self.prediction.reason_names))
+            }
+            None => String::new(),
+        }
     }
 
     fn describe_promotions(&self) -> String {

@@ -4,9 +4,9 @@ use std::io;
 
 use crate::report::whatif::words::{WrappingWriter, share, slots_of, with_verb, write_labelled};
 use crate::report::whatif::{WhatifReport, display_names};
-use crate::trial::TrialRun;
 use crate::whatif::Prediction;
 use sim_analysis::trace::format::capitalize;
+use sim_analysis::trial::Outcome;
 use sim_engine::NodeNo;
 
 impl WhatifReport<'_> {
@@ -74,7 +74,7 @@ pub(super) fn key_loss_clause(prediction: &Prediction) -> Option<String> {
         "100 %" => "the cluster".to_owned(),
         share => format!("{} ({share} of the slots)", slots_of(plan, &shards)),
     };
-    let loses_keys = |run: &&TrialRun| run.shards.iter().any(|shard| shard.lost_keys() > 0);
+    let loses_keys = |run: &&Outcome| run.shards.iter().any(|shard| shard.lost_keys() > 0);
     let runs_with_loss = trial.results().iter().filter(loses_keys).count();
     let frequency = if runs_with_loss == trial.runs() {
         String::new()
@@ -84,7 +84,7 @@ pub(super) fn key_loss_clause(prediction: &Prediction) -> Option<String> {
     Some(format!("{amount} of {scope} are LOST{frequency}"))
 }
 
-fn has_returned(run: &TrialRun, node: NodeNo) -> bool {
+fn has_returned(run: &Outcome, node: NodeNo) -> bool {
     let was_absent = run.down_periods.iter().any(|(_, nodes)| nodes.contains(&node));
     !run.down.contains(&node) && (was_absent || run.nodes[node.index()].has_new_id)
 }

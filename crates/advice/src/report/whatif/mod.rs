@@ -11,7 +11,6 @@ mod pods;
 mod records;
 mod sides;
 mod start;
-mod stuck;
 mod unknowns;
 mod varied;
 mod words;
@@ -27,9 +26,10 @@ pub use crate::report::whatif::varied::{NODE_TIMEOUT, RULES, VariedSettingTable}
 use crate::report::whatif::words::{
     WrappingWriter, approx_duration, share_of_slots, slots_of, with_verb, write_paragraph,
 };
-use crate::trial;
 use crate::whatif::{self, FaultOutcome, Prediction, SortedSample, WhatifQuestion};
+use sim_analysis::report::domain_table::RUNS_FOR_P99;
 use sim_analysis::trace::format::capitalize;
+use sim_analysis::trial::{self, Client};
 use sim_core::Span;
 use sim_engine::NodeNo;
 use sim_runner::report::{Column, Width, count, table};
@@ -37,8 +37,6 @@ use sim_scenario::Provenance;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::plural;
 
-/// The minimum number of runs for reporting a 99th percentile.
-const RUNS_FOR_P99: usize = 100;
 const HIGHLIGHT: Style = Style::new().invert();
 const BOLD: Style = Style::new().bold();
 
@@ -79,7 +77,7 @@ impl WhatifReport<'_> {
         writeln!(out)?;
         if matches!(
             self.prediction.verdict,
-            FaultOutcome::Recovers | FaultOutcome::RecoversInSomeRuns(_)
+            FaultOutcome::Recovers | FaultOutcome::RecoversInSomeRuns | FaultOutcome::Undecided
         ) {
             self.write_table(out)?;
             writeln!(out)?;
@@ -121,7 +119,7 @@ impl WhatifReport<'_> {
         let still_down = self.prediction.unavailable_shards();
         let unserved = describe_unavailable(plan, &still_down);
         let server = plan.version().product();
-        match &self.prediction.verdict {
+        match self.prediction.verdict {
             FaultOutcome::AlreadyDown => {
                 format!(
                     "{server} is already down before the fault. Fix that first, then rerun this command."
@@ -133,13 +131,15 @@ impl WhatifReport<'_> {
             FaultOutcome::NoImpact => {
                 format!("No impact on clients: {}.", self.explain_no_impact())
             }
-            FaultOutcome::Stuck(_) => {
+            FaultOutcome::Stuck => {
                 format!(
                     "{server} does NOT recover on its own. {}",
                     self.permanent_outage(&still_down)
                 )
             }
-            FaultOutcome::RecoversInSomeRuns(recovered_runs) => {
+            FaultOutcome::Undecided => self.undecided(),
+            FaultOutcome::RecoversInSomeRuns => {
+                let recovered_runs = trial.recovered_runs();
                 let runs = trial.runs();
                 format!(
                     "{server} recovers on its own in {recovered_runs} of {runs} runs. In the other \
@@ -148,6 +148,24 @@ impl WhatifReport<'_> {
             }
             FaultOutcome::Recovers => self.recovery(),
         }
+    }
+
+    /// States how many runs were given up, and how the others have ended.
+    fn undecided(&self) -> String {
+        let Prediction { plan, trial, .. } = self.prediction;
+        let undecided = trial.undecided_runs();
+        let mut text = format!(
+            "It is undecided whether {} recovers for good: {undecided} of {} reached the time limit, \
+             {} after the last step.",
+            plan.version().product(),
+            plural(trial.runs(), "run"),
+            approx_duration(trial::time_limit(plan)),
+        );
+        let stuck = trial.runs() - undecided - trial.recovered_runs();
+        if stuck > 0 {
+            text += &format!(" In {}, it does NOT recover.", plural(stuck, "other run"));
+        }
+        text
     }
 
     /// Describes the outage of the `stuck` shards, and the other outages of the same runs.
@@ -190,8 +208,9 @@ impl WhatifReport<'_> {
         let all_shards: Vec<usize> =
             affected_masters.iter().chain(unaffected_masters).copied().collect();
         let longest_outage = trial.outage(&all_shards).worst();
+        let staying = sides::staying_sentence(self.prediction, &all_shards);
         if longest_outage == Span::ZERO {
-            return format!("{server} keeps serving all slots.{losses}");
+            return format!("{server} keeps serving all slots.{staying}{losses}");
         }
 
         let awaiting = self.prediction.runs_awaiting_healing();
@@ -208,10 +227,7 @@ impl WhatifReport<'_> {
         };
         let worst = approx_duration(trial.recovered_after(&all_shards).worst());
         let outage = self.temporary_outage();
-        let switching = sides::switching_sentence(self.prediction, longest_outage);
-        format!(
-            "{server} recovers {how}, within {worst} of the fault. {outage}.{switching}{losses}"
-        )
+        format!("{server} recovers {how}, within {worst} of the fault. {outage}.{staying}{losses}")
     }
 
     /// Returns a sentence about lost writes, unless there are none or whole keys are lost.
@@ -253,7 +269,7 @@ impl WhatifReport<'_> {
 
     /// Counts the separate outages of `shards`, as in `2` or `up to 3`, if any run has more than one.
     fn several_outages(&self, shards: &[usize]) -> Option<String> {
-        let counts = self.prediction.separate_outages(shards);
+        let counts = self.prediction.separate_outages(Client::MajoritySide, shards);
         match (counts.percentile(0), counts.worst()) {
             (_, 0 | 1) => None,
             (fewest, most) if fewest == most => Some(most.to_string()),
@@ -369,12 +385,13 @@ impl WhatifReport<'_> {
         }
 
         for value in sides::client_statistics(self.prediction) {
+            let Some(label) = value.label else { continue };
             // An indented label refers to the row above it, so add that row even without an outage.
-            if rows.is_empty() && value.label.starts_with(' ') {
+            if rows.is_empty() && label.starts_with(' ') {
                 let label = format!("{} unavailable", slots_of(plan, affected_masters));
                 rows.push(ImpactRow::of_times(&label, &trial.outage(affected_masters)));
             }
-            rows.push(ImpactRow::of_times(value.label, &value.times));
+            rows.push(ImpactRow::of_times(label, &value.times));
         }
         rows
     }

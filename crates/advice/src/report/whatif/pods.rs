@@ -6,10 +6,10 @@ use std::io;
 use crate::report::whatif::words::{WrappingWriter, approx_duration, write_labelled};
 use crate::report::whatif::{WhatifCaseResult, WhatifReport};
 use crate::report::words::join_names;
-use crate::trial::TrialRun;
 use crate::whatif::pods::{self, PodSetting};
 use crate::whatif::{Prediction, kubelet, names};
 use sim_analysis::trace::format::capitalize;
+use sim_analysis::trial::Outcome;
 use sim_core::Span;
 use sim_engine::NodeNo;
 use sim_runner::PodChange;
@@ -256,7 +256,7 @@ pub(super) fn stalled_cases(tried: &[WhatifCaseResult]) -> String {
 
 fn stalled_operation(prediction: &Prediction) -> &'static str {
     let deletions =
-        |run: &TrialRun| run.pods.iter().filter(|event| event.change == PodChange::Deleted).count();
+        |run: &Outcome| run.pods.iter().filter(|event| event.change == PodChange::Deleted).count();
     let deleted = prediction.trial.results().iter().map(deletions).min().unwrap_or(0);
     match pods::steps(&prediction.plan).collect::<Vec<_>>()[..] {
         // kubectl ends a drain once the old pods are gone, whatever becomes of the new ones.

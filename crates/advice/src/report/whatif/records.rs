@@ -6,11 +6,11 @@ use serde_json::{Value, json as object};
 
 use crate::report::whatif::WhatifCaseResult;
 use crate::report::whatif::advice::checks;
-use crate::trial::write_rate;
 use crate::whatif::unknowns::Alternative;
-use crate::whatif::{
-    Advice, FaultOutcome, NoRecoveryReason, Prediction, SortedSample, data, names, pods,
-};
+use crate::whatif::{Advice, FaultOutcome, Prediction, SortedSample, data, names, pods};
+use sim_analysis::remedy::{Change, Remedy};
+use sim_analysis::trace::OutageReason;
+use sim_analysis::trial::{Client, write_rate};
 use sim_core::Span;
 use sim_runner::report::csv::write_row;
 use sim_runner::report::json::VERSION;
@@ -41,18 +41,21 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
             "verdict": verdict_id(prediction),
             "runs": trial.runs(),
             "recovered": trial.recovered_runs(),
+            "undecided": trial.undecided_runs(),
             "runs_awaiting_heal": prediction.runs_awaiting_healing(),
             "slots_hit": slots(prediction, &prediction.affected_masters),
             "slots_unserved": if prediction.is_survived() { 0 } else { slots(prediction, &prediction.most_affected()) },
-            "outage_us": duration_stats_json(&trial.outage(&prediction.affected_masters)),
-            "others_outage_us": duration_stats_json(&trial.outage(&prediction.unaffected_masters)),
+            "outage_us": duration_stats_json(&trial.outage_of(Client::Staying, &prediction.affected_masters)),
+            "others_outage_us": duration_stats_json(&trial.outage_of(Client::Staying, &prediction.unaffected_masters)),
+            "majority_outage_us": duration_stats_json(&trial.outage(&prediction.affected_masters)),
+            "reason": trial.representative_run().map(|run| run.recovery.describe(&prediction.reason_names)),
             "lost_writes": count_stats_json(&trial.lost_writes()),
             "lost_writes_us": duration_stats_json(&prediction.lost_write_times()),
             "writes_per_second": write_rate(&prediction.plan),
             "runs_losing_unsaved_writes": prediction.rollbacks(),
             "slots_losing_keys": slots(prediction, &trial.shards_losing_keys()),
             "lost_keys_percent": count_stats_json(&trial.lost_share(&trial.shards_losing_keys())),
-            "separate_outages": prediction.separate_outages(&prediction.most_affected()).median(),
+            "separate_outages": prediction.separate_outages(Client::Staying, &prediction.most_affected()).median(),
             "same_as": prediction.equivalent_case,
             "advice": advice,
             "stalled_runs": pods::stalled_runs(trial),
@@ -65,7 +68,9 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
             record["known_differences"] = differences.iter().map(|it| it.name()).collect();
         }
         for statistic in super::sides::client_statistics(prediction) {
-            record[statistic.field] = duration_stats_json(&statistic.times);
+            if let Some(field) = statistic.field {
+                record[field] = duration_stats_json(&statistic.times);
+            }
         }
         if let Some(data) = data_json(prediction) {
             record["data"] = data;
@@ -100,8 +105,8 @@ pub fn csv(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
             slots(prediction, &prediction.affected_masters),
         ];
         for outage in [
-            trial.outage(&prediction.affected_masters),
-            trial.outage(&prediction.unaffected_masters),
+            trial.outage_of(Client::Staying, &prediction.affected_masters),
+            trial.outage_of(Client::Staying, &prediction.unaffected_masters),
         ] {
             numbers.extend([50, 99, 100].map(|percent| outage.percentile(percent).as_micros()));
         }
@@ -123,7 +128,7 @@ fn alternative_json(Alternative { variant, prediction, differs }: &Alternative) 
         "differs": differs,
         "verdict": verdict_id(prediction),
         "runs": prediction.trial.runs(),
-        "outage_us": duration_stats_json(&prediction.trial.outage(&prediction.affected_masters)),
+        "outage_us": duration_stats_json(&prediction.trial.outage_of(Client::Staying, &prediction.affected_masters)),
         "runs_losing_unsaved_writes": prediction.rollbacks(),
         "slots_losing_keys": slots(prediction, &prediction.trial.shards_losing_keys()),
         "data": data_json(prediction),
@@ -154,11 +159,22 @@ fn verdict_id(prediction: &Prediction) -> &'static str {
         FaultOutcome::AlreadyDown => "down-already",
         FaultOutcome::NoImpact => "unnoticed",
         FaultOutcome::Recovers => "recovers",
-        FaultOutcome::RecoversInSomeRuns(_) => "sometimes",
-        FaultOutcome::Stuck(NoRecoveryReason::NoMajority { .. }) => "no-majority",
-        FaultOutcome::Stuck(NoRecoveryReason::NoEligibleReplica(_)) => "no-replica",
-        FaultOutcome::Stuck(_) => "stuck",
+        FaultOutcome::RecoversInSomeRuns => "sometimes",
+        FaultOutcome::Undecided => "undecided",
+        FaultOutcome::Stuck if lacks_majority(prediction) => "no-majority",
+        FaultOutcome::Stuck if prediction.reasons().iter().any(OutageReason::is_no_replica) => {
+            "no-replica"
+        }
+        FaultOutcome::Stuck => "stuck",
     }
+}
+
+/// If every shard is without a working node, none is left to record that the majority is gone.
+fn lacks_majority(prediction: &Prediction) -> bool {
+    let shards = prediction.affected_masters.len() + prediction.unaffected_masters.len();
+    let reasons = prediction.reasons();
+    reasons.iter().any(OutageReason::is_no_majority)
+        || reasons.iter().filter(|reason| reason.is_no_replica()).count() == shards
 }
 
 fn slots(prediction: &Prediction, shards: &[usize]) -> u64 {
@@ -219,9 +235,7 @@ fn advice_json(prediction: &Prediction, advice: &Advice) -> Value {
         Advice::AddReplica(master, host) => {
             object!({ "later": "add-replica", "master": address(*master), "host": names::machine(plan, *host) })
         }
-        Advice::AppendOnly { lost } => object!({
-            "later": "append-only", "lost_writes": count_stats_json(lost), "config": { "appendonly": "yes" },
-        }),
+        Advice::Reconfigure { remedy, lost } => remedy_json(remedy, lost),
         Advice::Repair { served_after, lost, .. } => object!({
             "do": "repair", "commands": commands,
             "served_after_us": duration_stats_json(served_after), "lost_writes": count_stats_json(lost),
@@ -229,9 +243,25 @@ fn advice_json(prediction: &Prediction, advice: &Advice) -> Value {
         Advice::LosesKeys(shards) => {
             object!({ "warning": "next-loses-keys", "slots": slots(prediction, shards) })
         }
-        Advice::MinReplicas { lost } => object!({
-            "later": "min-replicas", "lost_writes": count_stats_json(lost),
-            "config": { "min-replicas-to-write": 1, "min-replicas-max-lag": 2 },
-        }),
     }
+}
+
+fn remedy_json(remedy: &Remedy, lost: &SortedSample<u64>) -> Value {
+    let name = match remedy.0.first() {
+        Some(Change::AllowFailover) => "allow-failover",
+        Some(Change::Wait(_)) => "wait",
+        Some(Change::AppendOnly { .. }) => "append-only",
+        _ => "min-replicas",
+    };
+    let typed = |(name, value): (&str, String)| {
+        (name.to_owned(), value.parse::<u64>().map_or(value.into(), Value::from))
+    };
+    let config = Value::from_iter(remedy.directives().map(typed));
+
+    let mut record =
+        object!({ "later": name, "lost_writes": count_stats_json(lost), "config": config });
+    if let Some(&Change::Wait(replicas)) = remedy.0.first() {
+        record["wait"] = replicas.into();
+    }
+    record
 }

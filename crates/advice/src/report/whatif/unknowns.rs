@@ -163,8 +163,10 @@ fn summary(prediction: &Prediction, usual: &Prediction) -> Vec<&'static str> {
     if shares_outage {
         return clauses;
     }
-    if matches!(prediction.verdict, FaultOutcome::Stuck(_)) {
+    if prediction.verdict == FaultOutcome::Stuck {
         clauses.push("the cluster does not recover on its own");
+    } else if prediction.verdict == FaultOutcome::Undecided {
+        clauses.push("it is undecided whether the cluster recovers");
     } else if !prediction.is_survived() {
         clauses.push("slots can stay unavailable");
     }

@@ -9,7 +9,7 @@ use crate::report::whatif::start::observed_sentence;
 use crate::report::whatif::words::{
     WrappingWriter, approx_duration, share_of_slots, slots_of, write_paragraph,
 };
-use crate::whatif::{Prediction, SortedSample};
+use crate::whatif::{FaultOutcome, Prediction, SortedSample};
 use sim_analysis::trace::format::capitalize;
 use sim_core::Span;
 use sim_runner::report::{Column, Width, count, padded_row};
@@ -103,6 +103,8 @@ impl VariedSettingTable<'_> {
             let Prediction { trial, unaffected_masters, .. } = &case.prediction;
             let affected_outage = if case.prediction.is_survived() {
                 outage_cell(&trial.outage(&case.prediction.most_affected()))
+            } else if case.prediction.verdict == FaultOutcome::Undecided {
+                "undecided".to_owned()
             } else {
                 "indefinitely".to_owned()
             };
@@ -142,6 +144,8 @@ impl VariedSettingTable<'_> {
         let mut extent = if prediction.is_survived() {
             let outage = prediction.trial.outage(&prediction.most_affected());
             format!("for {}", approx_duration(outage.median()))
+        } else if prediction.verdict == FaultOutcome::Undecided {
+            "for an undecided time".to_owned()
         } else {
             "indefinitely".to_owned()
         };

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use crate::report::whatif::BOLD;
 use crate::report::words::join_names;
 use crate::whatif;
+use sim_analysis::report::domain_table::slot_share;
 use sim_core::SLOTS;
 use sim_engine::NodeNo;
 use sim_runner::report::Width;
@@ -17,20 +18,7 @@ const MARGIN: usize = 7;
 /// Formats the share of all slots that `shards` own, as a simple fraction such as `1/6` or as a
 /// percentage.
 pub(super) fn share(plan: &Plan, shards: &[usize]) -> String {
-    /// The largest denominator for which a fraction is still easier to read than a percentage.
-    const DENOMINATOR_MAX: u32 = 12;
-    let slots: u32 = shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum();
-    let all = u32::from(SLOTS);
-    let simple = (1..=DENOMINATOR_MAX).find_map(|of| {
-        let parts = (slots * of + all / 2) / all;
-        let is_near = (parts * all).abs_diff(slots * of) * 200 <= all * of;
-        (parts > 0 && parts < of && is_near).then(|| format!("{parts}/{of}"))
-    });
-    simple.unwrap_or_else(|| match (slots * 100 + all / 2) / all {
-        0 if slots > 0 => "<1 %".to_owned(),
-        100 if slots < all => "99 %".to_owned(),
-        percent => format!("{percent} %"),
-    })
+    slot_share(shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum())
 }
 
 /// Returns `all slots` or a phrase such as `1/6 of the slots`.

@@ -27,8 +27,7 @@ impl Advice {
             | Advice::MoveMasters(_)
             | Advice::MoveReplica(..)
             | Advice::AddReplica(..)
-            | Advice::AppendOnly { .. }
-            | Advice::MinReplicas { .. } => false,
+            | Advice::Reconfigure { .. } => false,
         }
     }
 

@@ -1,19 +1,15 @@
 //! Mitigations to apply after the fault has happened.
 
 use crate::remedy::FailoverOption;
-use crate::trial::Trial;
 use crate::whatif::advice::{Advice, Advisor, actions};
 use crate::whatif::question::Mitigation;
-use sim_core::majority;
+use sim_analysis::remedy::{Change, Remedy};
+use sim_analysis::trial::Outcomes;
 use sim_engine::NodeNo;
-
-/// The setting that enables AOF, so that writes survive a process restart.
-pub(super) const AOF: &str = "config.appendonly=yes";
 
 impl Advisor<'_> {
     /// Tries CLUSTER FAILOVER TAKEOVER on just enough replicas to restore the quorum.
-    pub(super) fn take_over(&self, running_masters: usize, all_masters: usize) -> Vec<Advice> {
-        let missing_votes = majority(all_masters) - running_masters;
+    pub(super) fn take_over(&self, missing_votes: usize) -> Vec<Advice> {
         let replicas: Vec<NodeNo> = self
             .plan_after_fault
             .masters
@@ -58,12 +54,12 @@ impl Advisor<'_> {
     }
 
     /// Simulates promoting `replicas`. Returns `None` unless every run recovers.
-    fn attempt_promotion(&self, replicas: &[NodeNo], option: FailoverOption) -> Option<Trial> {
+    fn attempt_promotion(&self, replicas: &[NodeNo], option: FailoverOption) -> Option<Outcomes> {
         let failovers = actions::promote(self.prediction, replicas, option);
         self.simulate_after(failovers).filter(|trial| self.recovers(trial))
     }
 
-    fn attempt_restart(&self) -> Option<Trial> {
+    fn attempt_restart(&self) -> Option<Outcomes> {
         self.simulate_after(self.start_all()?)
     }
 
@@ -98,8 +94,8 @@ impl Advisor<'_> {
 
     fn is_safe_with_aof(&self) -> bool {
         let after_fault = self.start_all().unwrap_or_default();
-        let change =
-            Mitigation { after_fault, overrides: vec![AOF.to_owned()], ..Mitigation::default() };
+        let remedy = Some(Remedy(vec![Change::AppendOnly { fsync_always: false }]));
+        let change = Mitigation { after_fault, remedy, ..Mitigation::default() };
         self.simulate(&change).is_some_and(|trial| {
             trial.always_recovered()
                 && trial.lost_writes().worst() == 0

@@ -1,15 +1,14 @@
 //! Topology or configuration changes that would reduce the impact if the fault happened again.
 
-use std::net::{IpAddr, SocketAddr};
-
 use crate::remedy::Action;
-use crate::whatif::advice::immediate::AOF;
 use crate::whatif::advice::{Advice, Advisor, actions};
-use crate::whatif::names;
 use crate::whatif::question::Mitigation;
-use sim_core::{NodeId, SLOTS, Slot, majority};
-use sim_engine::NodeNo;
-use sim_scenario::listing::{ListedNode, ListedRole, NodeFacts, NodeInfo};
+use crate::whatif::{Outcomes, faults};
+use sim_analysis::domains::{DomainKind, FailureDomain};
+use sim_analysis::placement::{Layout, Move};
+use sim_analysis::remedy::{Change, Remedy};
+use sim_core::{SLOTS, Slot};
+use sim_scenario::listing::{ListedNode, ListedRole};
 
 /// The delay that lets a change propagate before the fault is injected.
 const SETTLE_WAIT: Action = Action::Sleep(10);
@@ -41,140 +40,121 @@ impl Advisor<'_> {
         self.recovers(&trial).then_some(Advice::SpreadSlots(entry_node))
     }
 
-    /// Tries failing over as few masters as possible in advance, so that the cluster keeps its
-    /// quorum during the fault. Does not apply if only one master fails.
-    pub(super) fn move_masters(&self, all_masters: usize) -> Option<Advice> {
-        let affected =
-            self.prediction.affected_masters.iter().map(|&shard| &self.plan().masters[shard]);
-        let failed: Vec<_> = affected.filter(|master| self.is_down(master.node)).collect();
-        let surviving = all_masters - failed.len();
-        let quorum = majority(all_masters);
-        if failed.len() <= 1 || surviving >= quorum {
-            return None;
+    /// Tries the failovers, moves and new replicas with which the cluster survives the fault.
+    pub(super) fn change_placement(&self) -> Vec<Advice> {
+        // The report already says that a broken link has to be repaired first.
+        if self.prediction.start.disconnected().next().is_some() {
+            return Vec::new();
         }
 
-        let missing_votes = quorum - surviving;
-        let candidates = failed.iter().filter_map(|master| {
-            master.replicas.iter().copied().find(|&replica| self.may_take_over(replica))
-        });
-        let replicas: Vec<NodeNo> = candidates.take(missing_votes).collect();
-        if replicas.len() < missing_votes {
-            return None;
+        let plan = self.plan();
+        let members = Vec::from_iter(plan.roster.members());
+        let all = DomainKind::ALL.map(|unit| FailureDomain::all(&members, unit, plan)).concat();
+
+        // A fault that names its nodes follows them to any place.
+        let names_domain = faults::steps(plan).any(|step| !step.failure_domains.is_empty());
+        let unit = if names_domain { DomainKind::Host } else { DomainKind::Node };
+        let lost = FailureDomain { unit, name: String::new(), nodes: self.prediction.down.clone() };
+
+        let absent = plan.absent();
+        let mut layout = Layout::of(plan);
+        for shard in &mut layout.0 {
+            let master = shard.master();
+            shard.0.retain(|member| member.node == master || !absent.contains(&member.node));
+        }
+        let Some(mut moves) = layout.moves_to_survive(&[lost], &all) else { return Vec::new() };
+
+        // The failovers are simulated with the commands that the report prints.
+        let mut mitigation = Mitigation::default();
+        let mut promoted = Vec::new();
+        let mut advice = Vec::new();
+        let host = |node| plan.roster.address(node).ip();
+        for &step in &moves {
+            match step {
+                Move::Promote(replica) => {
+                    promoted.push(replica);
+                    mitigation.in_advance.push(actions::switch_over(plan, replica));
+                }
+                Move::MoveReplica { replica, beside } => {
+                    advice.push(Advice::MoveReplica(replica, host(beside)))
+                }
+                Move::AddReplica { master, beside } => {
+                    advice.push(Advice::AddReplica(master, host(beside)))
+                }
+            }
+        }
+        if !promoted.is_empty() {
+            mitigation.in_advance.push(SETTLE_WAIT);
+            advice.insert(0, Advice::MoveMasters(promoted));
         }
 
-        let mut in_advance: Vec<Action> =
-            replicas.iter().map(|&replica| actions::switch_over(self.plan(), replica)).collect();
-        in_advance.push(SETTLE_WAIT);
-        let trial = self.simulate(&Mitigation { in_advance, ..Mitigation::default() })?;
-        self.is_safe(&trial).then_some(Advice::MoveMasters(replicas))
+        moves.retain(|step| !matches!(step, Move::Promote(_)));
+        mitigation.remedy = Some(Remedy::of_moves(&moves, plan, &all));
+        let is_safe = self.simulate(&mitigation).is_some_and(|trial| self.is_safe(&trial));
+        if is_safe { advice } else { Vec::new() }
     }
 
-    /// Tries placing a replica of the master on an unaffected host, either by moving an existing
-    /// replica or by adding a new one.
-    ///
-    /// Returns `None` unless `masters` has exactly one element and the change works in simulation.
-    pub(super) fn relocate_replica(&self, masters: &[NodeNo]) -> Option<Advice> {
-        let &[master] = masters else { return None };
-        let host = self.least_loaded_host()?;
-        let shard = self.plan().masters.iter().find(|shard| shard.node == master)?;
+    /// Tries letting every replica fail over, if some may not.
+    pub(super) fn allow_failover(&self) -> Option<Advice> {
+        let remedy = self.remedies().into_iter().find(|it| it.0 == [Change::AllowFailover])?;
+        let trial =
+            self.simulate(&Mitigation { remedy: Some(remedy.clone()), ..Mitigation::default() })?;
+        self.is_safe(&trial).then(|| Advice::Reconfigure { remedy, lost: trial.lost_writes() })
+    }
 
-        let mut question = self.question.clone();
-        let nodes = &mut question.cluster.nodes;
-        let new_address = unused_address(nodes, host)?;
-        let host_facts = nodes.iter().find(|node| node.address.ip() == host)?.facts.clone();
+    /// Returns the settings that protect the data best, and then any change to the clients that does
+    /// better. Each has to keep all keys and halve the loss of the smaller ones before it.
+    pub(super) fn protect_data(&self) -> Vec<Advice> {
+        let mut limit = self.prediction.trial.lost_writes().median();
+        if self.prediction.loses_keys() {
+            limit = u64::MAX;
+        }
 
-        let advice = if let Some(&replica) = shard.replicas.first() {
-            let old_address = self.plan().roster.address(replica);
-            let moved = nodes.iter_mut().find(|node| node.address == old_address)?;
-            moved.address = new_address;
-            moved.facts.worker = host_facts.worker;
-            moved.facts.zone = host_facts.zone;
-            if self.prediction.disconnection(replica).is_none() {
-                // The master's INFO only has the old address.
-                moved.facts.info.get_or_insert_default().is_link_up = Some(true);
+        let mut remedies = self.remedies();
+        remedies.retain(|remedy| remedy.0.iter().all(Change::protects_data));
+        let (of_clients, of_servers): (Vec<_>, Vec<_>) = remedies
+            .into_iter()
+            .partition(|remedy| remedy.0.iter().any(|change| matches!(change, Change::Wait(_))));
+
+        let mut advice = Vec::new();
+        for group in [of_servers, of_clients] {
+            let mut best = None;
+            for remedy in group {
+                if let Some(trial) = self.trial_if_loss_is_halved(&remedy, limit) {
+                    limit = trial.lost_writes().median();
+                    best = Some(Advice::Reconfigure { remedy, lost: trial.lost_writes() });
+                }
             }
-            Advice::MoveReplica(replica, host)
-        } else {
-            let master_address = self.plan().roster.address(master);
-            let master_id = nodes.iter().find(|node| node.address == master_address)?.id;
-            nodes.push(replica(master_id, new_address)?);
-            Advice::AddReplica(master, host)
+            advice.extend(best);
+        }
+        advice
+    }
+
+    fn trial_if_loss_is_halved(&self, remedy: &Remedy, lost_writes: u64) -> Option<Outcomes> {
+        if lost_writes == 0 {
+            return None;
+        }
+        // A remedy must not avoid losses merely by leaving writes unconfirmed.
+        let usual_writes = self.prediction.trial.acknowledged_writes().percentile(0);
+        let loses_less_than = |trial: &Outcomes, limit: u64| {
+            self.recovers(trial)
+                && trial.acknowledged_writes().median() * 4 >= usual_writes
+                && trial.shards_losing_keys().is_empty()
+                && trial.lost_writes().median() < limit
         };
 
-        let trial = self.simulate_on(&question, &Mitigation::default())?;
-        self.is_safe(&trial).then_some(advice)
-    }
-
-    /// Returns the unaffected host with the fewest nodes.
-    fn least_loaded_host(&self) -> Option<IpAddr> {
-        let plan = self.plan();
-        let node_ips = plan.roster.all().map(|node| plan.roster.address(node).ip());
-        let node_machines: Vec<String> = node_ips.map(|ip| names::machine(plan, ip)).collect();
-
-        let mut unaffected = Vec::new();
-        for host in self.question.hosts() {
-            let machine = names::machine(plan, host);
-            let is_affected =
-                self.prediction.down.iter().any(|node| node_machines[node.index()] == machine);
-            if !is_affected {
-                let load = node_machines.iter().filter(|other| **other == machine).count();
-                unaffected.push((host, load));
-            }
-        }
-        unaffected.into_iter().min_by_key(|&(_, load)| load).map(|(host, _)| host)
-    }
-
-    /// Tries enabling AOF. Without it, a restarted master can only load its last RDB snapshot.
-    pub(super) fn append_only(&self) -> Option<Advice> {
-        let before = self.prediction.trial.lost_writes().median();
-        let loses_keys = !self.prediction.trial.shards_losing_keys().is_empty();
-        let loses_writes_without_partition =
-            before > 0 && self.prediction.assumed_partition_time.is_none();
-        if !loses_keys && !loses_writes_without_partition {
+        // One run rules out most candidates. It gets some slack, because its loss is not the median.
+        let mitigation = Mitigation { remedy: Some(remedy.clone()), ..Mitigation::default() };
+        let plan = self.question.plan_with(&mitigation).ok()?;
+        if !loses_less_than(&self.runner.run(&plan, 1), lost_writes - lost_writes / 4) {
             return None;
         }
-
-        let trial = self
-            .simulate(&Mitigation { overrides: vec![AOF.to_owned()], ..Mitigation::default() })?;
-        let lost = trial.lost_writes();
-        let is_better =
-            trial.shards_losing_keys().is_empty() && (loses_keys || lost.median() * 2 < before);
-        (trial.always_recovered() && is_better).then_some(Advice::AppendOnly { lost })
+        self.simulate(&mitigation).filter(|trial| loses_less_than(trial, lost_writes.div_ceil(2)))
     }
 
-    /// Tries `min-replicas-to-write`, which makes an isolated master reject writes.
-    pub(super) fn min_replicas(&self) -> Option<Advice> {
-        let before = self.prediction.trial.lost_writes().median();
-        if before == 0 {
-            return None;
-        }
-        let set = ["config.min-replicas-to-write=1", "config.min-replicas-max-lag=2"];
-        let overrides = set.map(str::to_owned).into();
-        let trial = self.simulate(&Mitigation { overrides, ..Mitigation::default() })?;
-        let lost = trial.lost_writes();
-        (self.is_safe(&trial) && lost.median() * 2 < before).then_some(Advice::MinReplicas { lost })
+    fn remedies(&self) -> Vec<Remedy> {
+        let shards = Layout::of(self.plan()).0;
+        let replicas = shards.iter().map(|shard| shard.0.len() as u32 - 1).min().unwrap_or(0);
+        Remedy::candidates(&self.question.scenario_header(), self.plan(), replicas)
     }
-}
-
-fn unused_address(nodes: &[ListedNode], host: IpAddr) -> Option<SocketAddr> {
-    const DEFAULT_PORT: u16 = 6379;
-    (DEFAULT_PORT..)
-        .map(|port| SocketAddr::new(host, port))
-        .find(|&address| nodes.iter().all(|node| node.address != address))
-}
-
-/// Creates the listing entry for a new replica of `master`.
-fn replica(master: NodeId, address: SocketAddr) -> Option<ListedNode> {
-    let info = NodeInfo { is_link_up: Some(true), ..NodeInfo::default() };
-    Some(ListedNode {
-        id: "f".repeat(40).parse().ok()?,
-        address,
-        host_name: None,
-        role: ListedRole::ReplicaOf(master),
-        config_epoch: 0,
-        is_up: true,
-        nofailover: false,
-        span: 0..0,
-        facts: NodeFacts { info: Some(info), ..NodeFacts::default() },
-    })
 }

@@ -15,9 +15,11 @@ use std::net::IpAddr;
 use crate::remedy::Action;
 use crate::whatif::question::Mitigation;
 use crate::whatif::{
-    FaultOutcome, NoRecoveryReason, Prediction, SortedSample, Trial, TrialRunner, WhatifQuestion,
-    roles_at_end,
+    FaultOutcome, Outcomes, Prediction, SortedSample, TrialRunner, WhatifQuestion, roles_at_end,
 };
+use sim_analysis::placement::{Layout, Shortage};
+use sim_analysis::remedy::Remedy;
+use sim_analysis::trace::OutageReason;
 use sim_core::Span;
 use sim_engine::{InitialMaster, NodeNo};
 use sim_scenario::diagnostic::Rejected;
@@ -82,14 +84,10 @@ pub enum Advice {
     MoveReplica(NodeNo, IpAddr),
     /// Add a replica for this master on the given host in advance.
     AddReplica(NodeNo, IpAddr),
-    /// Set `appendonly yes`, so that a restarted master keeps its recent writes.
-    AppendOnly {
-        /// The number of acknowledged writes that are lost even with AOF enabled.
-        lost: SortedSample<u64>,
-    },
-    /// Set `min-replicas-to-write 1` and `min-replicas-max-lag 2`.
-    MinReplicas {
-        /// The number of acknowledged writes that are lost even with these settings.
+    /// Change the settings or the clients.
+    Reconfigure {
+        remedy: Remedy,
+        /// The number of acknowledged writes that are lost even with the change.
         lost: SortedSample<u64>,
     },
     /// Repair a cluster that neither a restart nor a failover alone brings back.
@@ -126,77 +124,85 @@ pub(super) fn find_mitigations(
     let advisor =
         Advisor { question, runner, prediction, plan_after_fault, untested: RefCell::default() };
 
-    let advice = match &prediction.verdict {
-        FaultOutcome::Stuck(reason) => advisor.recovery_advice(reason),
-        FaultOutcome::RecoversInSomeRuns(_) => advisor
-            .recovery_advice(&NoRecoveryReason::of_trial(&prediction.plan, &prediction.trial)),
+    let advice = match prediction.verdict {
+        FaultOutcome::Stuck | FaultOutcome::RecoversInSomeRuns => advisor.recovery_advice(),
         FaultOutcome::Recovers => {
-            let durability = advisor.append_only().or_else(|| advisor.min_replicas());
-            [advisor.fail_over_first(), advisor.advise_restart_soon(), durability]
-                .into_iter()
-                .flatten()
-                .collect()
+            let immediate =
+                advisor.fail_over_first().into_iter().chain(advisor.advise_restart_soon());
+            immediate.chain(advisor.protect_data()).collect()
         }
         FaultOutcome::NoImpact => advisor.advise_restart_soon().into_iter().collect(),
-        FaultOutcome::AlreadyDown => Vec::new(),
+        FaultOutcome::AlreadyDown | FaultOutcome::Undecided => Vec::new(),
     };
     (advice, advisor.untested.into_inner())
 }
 
 impl Advisor<'_> {
     /// Returns the advice for a cluster that does not recover on its own.
-    fn recovery_advice(&self, reason: &NoRecoveryReason) -> Vec<Advice> {
-        let mut advice = self.restore_service(reason);
+    fn recovery_advice(&self) -> Vec<Advice> {
+        let mut advice = self.restore_service();
         if advice.is_empty() {
             advice = self.repair();
         }
-        advice.extend(self.limit_impact(reason));
+        advice.extend(self.limit_impact());
         advice
     }
 
-    /// Tries the failovers and restarts that address `reason`.
-    fn restore_service(&self, reason: &NoRecoveryReason) -> Vec<Advice> {
-        match reason {
-            NoRecoveryReason::NoMajority { running, total } => {
-                let take_over = self.take_over(*running, *total);
-                if take_over.is_empty() {
-                    return self.start();
-                }
-                [take_over, self.warn_against_restart()].concat()
+    /// Tries the failovers and restarts that make up for the nodes that are down.
+    fn restore_service(&self) -> Vec<Advice> {
+        let layout = Layout::of(&self.plan_after_fault);
+        let missing_votes = layout.missing_votes(|node| self.is_down(node));
+        if missing_votes > 0 {
+            let take_over = self.take_over(missing_votes);
+            if take_over.is_empty() {
+                return self.start();
             }
-            NoRecoveryReason::NoEligibleReplica(masters) => {
-                [self.force_failover(masters), self.start()].concat()
-            }
-            NoRecoveryReason::TooFewReplicas(_) => self.start(),
-            _ => Vec::new(),
+            return [take_over, self.warn_against_restart()].concat();
         }
+
+        let mut unreplaced = Vec::new();
+        let mut lacks_replicas = false;
+        for shard in &layout.0 {
+            match shard.shortage(|node| self.is_down(node)) {
+                Some(Shortage::TooFewReplicas(_)) => lacks_replicas = true,
+                Some(_) => unreplaced.push(shard.master()),
+                None => {}
+            }
+        }
+        if !unreplaced.is_empty() {
+            return [self.force_failover(&unreplaced), self.start()].concat();
+        }
+        if lacks_replicas { self.start() } else { Vec::new() }
     }
 
     /// Tries the changes that make the same fault less harmful.
-    fn limit_impact(&self, reason: &NoRecoveryReason) -> Vec<Advice> {
+    fn limit_impact(&self) -> Vec<Advice> {
         let mut advice = Vec::new();
-        match reason {
-            NoRecoveryReason::NoMajority { total: all_masters, .. } => {
-                // If some masters are empty, suggest rebalancing. A failover would only move the
-                // single point of failure elsewhere.
-                if let Some(spread) = self.spread_slots() {
-                    return vec![spread];
-                }
-                advice.extend(self.fail_over_first());
-                advice.extend(self.move_masters(*all_masters));
+        let reasons = self.prediction.reasons();
+        if reasons.iter().any(OutageReason::is_no_majority) || self.is_only_master_down() {
+            // If some masters are empty, suggest rebalancing. A failover would only move the single
+            // point of failure elsewhere.
+            if let Some(spread) = self.spread_slots() {
+                return vec![spread];
             }
-            NoRecoveryReason::NoEligibleReplica(masters) => {
-                advice.extend(self.disable_full_coverage());
-                advice.extend(self.fail_over_first());
-                advice.extend(self.relocate_replica(masters));
-            }
-            _ => advice.extend(self.fail_over_first()),
+        } else if reasons.iter().any(OutageReason::is_no_replica) {
+            advice.extend(self.disable_full_coverage());
+        }
+
+        advice.extend(self.fail_over_first());
+        match self.allow_failover() {
+            Some(change) => advice.push(change),
+            None => advice.extend(self.change_placement()),
         }
         advice
     }
 
+    fn is_only_master_down(&self) -> bool {
+        matches!(&Layout::of(&self.plan_after_fault).0[..], [shard] if self.is_down(shard.master()))
+    }
+
     /// Returns the shards that lose keys in `trial`, but not from the fault alone.
-    fn extra_losses(&self, trial: &Trial) -> Vec<usize> {
+    fn extra_losses(&self, trial: &Outcomes) -> Vec<usize> {
         let mut shards = trial.shards_losing_keys();
         shards.retain(|&shard| {
             let mitigated = trial.lost_share(&[shard]);
@@ -208,17 +214,17 @@ impl Advisor<'_> {
 
     /// Returns true if every run recovers without promoting a disconnected replica. An action can
     /// also do that indirectly, by restoring the quorum.
-    fn recovers(&self, trial: &Trial) -> bool {
+    fn recovers(&self, trial: &Outcomes) -> bool {
         trial.always_recovered() && !self.prediction.promotes_disconnected(trial)
     }
 
     /// Returns true if every run recovers, and loses no more keys than from the fault alone.
-    fn is_safe(&self, trial: &Trial) -> bool {
+    fn is_safe(&self, trial: &Outcomes) -> bool {
         self.recovers(trial) && self.extra_losses(trial).is_empty()
     }
 
     /// Returns `advice`, preceded by a warning if it loses keys.
-    fn with_warning(&self, trial: &Trial, advice: Advice) -> Vec<Advice> {
+    fn with_warning(&self, trial: &Outcomes, advice: Advice) -> Vec<Advice> {
         let shards = self.extra_losses(trial);
         if shards.is_empty() { vec![advice] } else { vec![Advice::LosesKeys(shards), advice] }
     }
@@ -260,11 +266,11 @@ impl Advisor<'_> {
 
     /// Simulates the fault with a mitigation. Returns `None` if a run fails or ends with two
     /// masters for a slot, or if the scenario is invalid. Validation errors are recorded in `untested`.
-    fn simulate(&self, change: &Mitigation) -> Option<Trial> {
+    fn simulate(&self, change: &Mitigation) -> Option<Outcomes> {
         self.simulate_on(self.question, change)
     }
 
-    fn simulate_on(&self, question: &WhatifQuestion<'_>, change: &Mitigation) -> Option<Trial> {
+    fn simulate_on(&self, question: &WhatifQuestion<'_>, change: &Mitigation) -> Option<Outcomes> {
         let plan = match question.plan_with(change) {
             Ok(plan) => plan,
             Err(rejected) => {
@@ -283,7 +289,7 @@ impl Advisor<'_> {
     }
 
     /// Simulates the fault, then runs `after_fault` once the cluster has had time to recover on its own.
-    fn simulate_after(&self, after_fault: Vec<Action>) -> Option<Trial> {
+    fn simulate_after(&self, after_fault: Vec<Action>) -> Option<Outcomes> {
         self.simulate(&Mitigation { after_fault, ..Mitigation::default() })
     }
 

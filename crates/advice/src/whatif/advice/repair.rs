@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 
 use crate::remedy::{Action, FailoverOption, Score};
-use crate::trial::TrialRun;
 use crate::whatif::Prediction;
 use crate::whatif::advice::{Advice, Advisor, actions};
+use sim_analysis::trial::Outcome;
 use sim_core::SharedSort;
 use sim_engine::NodeNo;
 
@@ -110,12 +110,12 @@ impl Advisor<'_> {
     }
 
     /// Returns true if a node is running under its original ID at the end of `run`.
-    fn is_member(&self, run: &TrialRun, node: NodeNo) -> bool {
+    fn is_member(&self, run: &Outcome, node: NodeNo) -> bool {
         !self.is_down(node) && !run.nodes[node.index()].has_new_id
     }
 
     /// Returns one member that has kept its address, followed by all that have moved.
-    fn nodes_to_introduce(&self, run: &TrialRun) -> Vec<NodeNo> {
+    fn nodes_to_introduce(&self, run: &Outcome) -> Vec<NodeNo> {
         let directory = &self.plan().roster;
         let (moved, stayed): (Vec<NodeNo>, Vec<NodeNo>) = directory
             .members()
@@ -125,7 +125,7 @@ impl Advisor<'_> {
     }
 
     /// Returns a surviving replica of each master that is no longer a member.
-    fn replicas_to_promote(&self, run: &TrialRun) -> Vec<NodeNo> {
+    fn replicas_to_promote(&self, run: &Outcome) -> Vec<NodeNo> {
         self.plan_after_fault
             .masters
             .iter()
@@ -139,7 +139,7 @@ impl Advisor<'_> {
     }
 
     /// Returns the nodes that `min-replicas-to-write` blocks, or may block once they are promoted.
-    fn masters_blocked_by_min_replicas(&self, run: &TrialRun, promoted: &[NodeNo]) -> Vec<NodeNo> {
+    fn masters_blocked_by_min_replicas(&self, run: &Outcome, promoted: &[NodeNo]) -> Vec<NodeNo> {
         let plan = self.plan();
         let blocked = plan
             .roster

@@ -7,7 +7,7 @@ use crate::trace::formatter::tasks::OUTPUT_LIMIT;
 use crate::trace::shard::{PhaseKind, QuorumCount};
 use crate::trace::{SyncSetback, describe_sync_failure, service_text};
 use sim_engine::{NodeNo, SlotService};
-use sim_node::UnavailableCause;
+use sim_node::{SyncFailure, UnavailableCause};
 
 const NODE_TIMEOUT: &str = "cluster-node-timeout";
 
@@ -67,6 +67,7 @@ impl PhaseKind {
             | PhaseKind::RejoinDelay { scales_with_timeout, .. } => {
                 scales_with_timeout.then_some(NODE_TIMEOUT)
             }
+            PhaseKind::DataTooOld { sync_failure: Some(SyncFailure::HeldDown), .. } => None,
             PhaseKind::DataTooOld { sync_failure: Some(failure), .. }
                 if failure.is_authentication() =>
             {
@@ -431,13 +432,23 @@ impl PhaseKind {
 impl NoReplyCause {
     /// Returns a clause on why the replies of `peer` are missing.
     fn clause(self, peer: &str) -> String {
+        self.clause_for(peer, 1)
+    }
+
+    /// Like [`Self::clause`], if `peer` is a list of `count` nodes.
+    pub(in crate::trace) fn clause_for(self, peer: &str, count: usize) -> String {
+        let is = verb(count, "is", "are");
         match self {
-            NoReplyCause::Dead => format!("{peer} is down"),
-            NoReplyCause::Paused => format!("{peer} is paused"),
-            NoReplyCause::Saving => format!("{peer} is blocked by a save"),
-            NoReplyCause::Loading => format!("{peer} is loading its data"),
-            NoReplyCause::NewId => format!("{peer} has a new ID"),
-            NoReplyCause::CutOff => format!("{peer} is cut off"),
+            NoReplyCause::Dead => format!("{peer} {is} down"),
+            NoReplyCause::Paused => format!("{peer} {is} paused"),
+            NoReplyCause::Saving => format!("{peer} {is} blocked by a save"),
+            NoReplyCause::Loading => {
+                format!("{peer} {is} loading {} data", verb(count, "its", "their"))
+            }
+            NoReplyCause::NewId => {
+                format!("{peer} {}", verb(count, "has a new ID", "have new IDs"))
+            }
+            NoReplyCause::CutOff => format!("{peer} {is} cut off"),
             NoReplyCause::HighLatency(trip) | NoReplyCause::ShortTimeout(trip) => {
                 format!("a round trip to {peer} takes up to {}", duration(trip))
             }
@@ -447,7 +458,11 @@ impl NoReplyCause {
             NoReplyCause::Intercepted => {
                 format!("a step drops or holds heartbeats on a link to {peer}")
             }
-            NoReplyCause::StaleAddress => format!("{peer} has moved to another address"),
+            NoReplyCause::StaleAddress => {
+                let moved =
+                    verb(count, "has moved to another address", "have moved to other addresses");
+                format!("{peer} {moved}")
+            }
             NoReplyCause::SlowDisk => "a slow disk stalls a node".to_owned(),
             NoReplyCause::Blocked => "a node is blocked in a command or on the disk".to_owned(),
             NoReplyCause::ClockChanged => "a node's clock has been changed".to_owned(),

@@ -133,7 +133,8 @@ pub(super) fn describe_drop(
 
 impl Overflow {
     /// Returns a clause in the past tense, which calls the replica "it".
-    pub(in crate::trace) fn describe(&self, names: &DisplayNames) -> String {
+    #[must_use]
+    pub fn describe(&self, names: &DisplayNames) -> String {
         let master = names.name(self.master);
         let limit = describe_limit(self.limit);
         match self.drops.len() {

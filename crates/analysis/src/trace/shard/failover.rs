@@ -129,6 +129,14 @@ impl TraceCursor<'_> {
         QuorumCount { count: reached.count(), masters: masters.len() }
     }
 
+    /// Returns the masters of the shards from which a node gets no replies, with the causes.
+    pub(in crate::trace) fn silent_masters(&self, node: NodeNo) -> Vec<(NodeNo, NoReplyCause)> {
+        let mut masters = self.view.node(node).voters();
+        masters.retain(|id| !self.reaches_shard(node, *id));
+        let with_cause = |id| Some((self.trace.node(id)?, self.no_reply_cause(node, id)?));
+        masters.into_iter().filter_map(with_cause).collect()
+    }
+
     pub(super) fn reaches_shard(&self, node: NodeNo, master: NodeIx) -> bool {
         let successor = self.successor(master).and_then(|(winner, _)| self.view.node(winner).id());
         self.reaches(node, master) || successor.is_some_and(|id| self.reaches(node, id))

@@ -256,6 +256,62 @@ impl PhaseKind {
         }
     }
 
+    /// Returns true if no timer ends the wait, so that it lasts for as long as the faults do.
+    pub(crate) fn is_lasting(self) -> bool {
+        use UnavailableCause::{
+            Blocked, BusyScript, ClusterDown, Loading, Pause, Stopped, Suspended, Trimming,
+        };
+        match self {
+            PhaseKind::Undetected { .. }
+            | PhaseKind::AddressLost { .. }
+            | PhaseKind::Forgotten { .. }
+            | PhaseKind::MasterStillReachable { .. }
+            | PhaseKind::OpenSlot { .. }
+            | PhaseKind::NoReplica { .. }
+            | PhaseKind::ReplicaCutOff { .. }
+            | PhaseKind::NoMajority { .. }
+            | PhaseKind::Partition { .. }
+            | PhaseKind::DataTooOld { .. }
+            | PhaseKind::FailoverDisabled { .. }
+            | PhaseKind::Unassigned { .. } => true,
+
+            PhaseKind::Obstacle(service) => !matches!(
+                service.access.cause(),
+                None | Some(
+                    Pause(_)
+                        | ClusterDown(_)
+                        | Loading
+                        | BusyScript
+                        | Trimming
+                        | Blocked
+                        | Suspended
+                        | Stopped
+                )
+            ),
+
+            PhaseKind::NodeTimeout { .. }
+            | PhaseKind::NextPing { .. }
+            | PhaseKind::PendingPing { .. }
+            | PhaseKind::LongerTimeout { .. }
+            | PhaseKind::AwaitingQuorum { .. }
+            | PhaseKind::ElectionDelay { .. }
+            | PhaseKind::AwaitingVotes { .. }
+            | PhaseKind::ElectionRetry { .. }
+            | PhaseKind::SplitVote { .. }
+            | PhaseKind::LeftoverPause { .. }
+            | PhaseKind::PromotionPropagation { .. }
+            | PhaseKind::FailUndoDelay { .. }
+            | PhaseKind::Reconnection { .. }
+            | PhaseKind::StartupDelay { .. }
+            | PhaseKind::RejoinDelay { .. }
+            | PhaseKind::ClockSetBack { .. }
+            | PhaseKind::BusyMaster { .. }
+            | PhaseKind::BusyReplica(_)
+            | PhaseKind::ConfigSave { .. }
+            | PhaseKind::Unexplained => false,
+        }
+    }
+
     /// Returns true if the wait is a node timeout itself, rather than a time that depends on it.
     pub(crate) fn is_node_timeout(self) -> bool {
         matches!(

@@ -80,7 +80,7 @@ struct NodeDataset {
     restored_snapshot: Option<Time>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct HistoryTree {
     forks: Vec<Option<HistoryFork>>,
     /// The oldest ancestor of each history.

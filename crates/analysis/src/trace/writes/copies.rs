@@ -24,7 +24,7 @@ pub enum WriteState {
     Unknown,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 struct DatasetPosition {
     node: NodeNo,
     history: HistoryId,
@@ -32,14 +32,14 @@ struct DatasetPosition {
     offset: Option<u64>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct FollowedWrite {
     index: usize,
     applied: AppliedWrite,
     slot: Slot,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct CopySampler {
     followed: VecDeque<FollowedWrite>,
     last_sample: Time,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use sim_core::Reply;
 
 /// Maps each word that was written to a key to the write that it identifies, if any.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct WrittenValues(BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, Option<usize>>>);
 
 impl WrittenValues {

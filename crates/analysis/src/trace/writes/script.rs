@@ -84,7 +84,7 @@ pub(in crate::trace) struct LostScriptWrite {
 }
 
 /// An observer of the script's connections.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(in crate::trace) struct WriteLog {
     histories: HistoryTree,
     connections: BTreeMap<ClientNo, ScriptConnection>,
@@ -99,14 +99,14 @@ pub(in crate::trace) struct WriteLog {
 /// The indices of the writes that one command executes. Only EXEC can have several.
 type WriteIndices = Vec<usize>;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct SentScriptCommand {
     writes: WriteIndices,
     /// The key of a read, if the script has written to it.
     read_key: Option<Vec<u8>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct ScriptConnection {
     unanswered: VecDeque<SentScriptCommand>,
     /// The messages on their way to the client, each with the command that it answers, and the
@@ -116,7 +116,7 @@ struct ScriptConnection {
     transaction: Option<WriteIndices>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct SentWrite {
     text: String,
     name: &'static str,
@@ -131,7 +131,7 @@ struct SentWrite {
     read_back: Option<AppliedWrite>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 enum KeyState {
     Missing,
     String(Vec<u8>),

@@ -15,6 +15,9 @@ pub(crate) struct SlowLoadHarm {
     /// The size of each shard.
     pub(crate) bytes: u64,
     pub(crate) longest_outage_us: u64,
+    /// The same for a client that switches masters at once.
+    #[serde(default)]
+    pub(crate) switching_outage_us: u64,
     /// Whether an outage lasts until the end of the run.
     pub(crate) stays_down: bool,
     pub(crate) loses_data: bool,
@@ -41,6 +44,7 @@ impl SlowLoadHarm {
         Some(SlowLoadHarm {
             bytes: data.ballast.bytes,
             longest_outage_us: outage.map_or(0, |outage| outage.length.0),
+            switching_outage_us: harm.switching_outage.0,
             stays_down: outage.is_some_and(|outage| outage.last_step.is_none()),
             loses_data: harm.lost_keys > 0,
             is_finished: failed_step.is_none(),

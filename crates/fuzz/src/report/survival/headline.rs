@@ -3,13 +3,13 @@
 
 use crate::campaign::exposure::ExposureResults;
 use crate::campaign::verdict::CampaignStatus;
-use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};
 use crate::report::abbreviated_list;
 use crate::report::exhaustive::join_with_or;
 use crate::report::harm::format_rounded;
 use crate::report::survival::bounds::replaced_steps;
 use crate::report::survival::{SurvivalReport, promise_passed};
+use sim_analysis::domains::DomainKind;
 use sim_core::Span;
 use sim_scenario::units::plural;
 
@@ -114,7 +114,7 @@ impl SurvivalReport<'_> {
     fn first_failure(&self) -> Option<String> {
         let finding = self.first_counterexample()?;
         let fault = self.describe(self.survival.loss(finding.seed));
-        if self.outage_reason(finding).is_some() {
+        if self.is_caused_by_layout(finding) {
             return Some(format!("the cluster does not survive {fault}"));
         }
         Some(format!("{fault} breaks a promise"))
@@ -162,7 +162,7 @@ impl SurvivalReport<'_> {
         } else {
             "loss"
         };
-        let units = join_with_or(self.units().into_iter().map(PartitionUnit::singular_name));
+        let units = join_with_or(self.units().into_iter().map(DomainKind::singular_name));
         format!("no {promise} is broken by the {faults} of any {units}")
     }
 

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use crate::campaign::exposure::ExposureWindow;
 use crate::campaign::verdict::PromiseResult;
-use crate::exhaustive::domains::FailureDomain;
 use crate::exhaustive::survival::SurvivalFaultKind;
 use crate::report::survival::{FaultCases, OutageMeasure, ScriptReport, SurvivalReport};
+use sim_analysis::domains::FailureDomain;
 use sim_engine::NodeNo;
 
 impl SurvivalReport<'_> {
@@ -58,11 +58,12 @@ impl SurvivalReport<'_> {
     fn results(&self, cases: &FaultCases<'_>) -> Value {
         let promises = self.report.verdict.promises.iter().map(PromiseResult::step);
         let stays_down = cases.stays_down();
-        let is_endless = stays_down || cases.is_down_until_heal();
+        let is_endless = stays_down || cases.is_undecided() || cases.is_down_until_heal();
         json!({
             "cases": cases.cases.len(),
             "failed_promises": promises.filter(|step| cases.failures(step) > 0).collect::<Value>(),
             "stays_down": stays_down,
+            "undecided": cases.is_undecided(),
             "longest_outage_ms": self.longest_outage(cases, OutageMeasure::Clients).filter(|_| !is_endless),
             "lost_writes": cases.max_lost_writes(),
         })
@@ -108,13 +109,13 @@ impl ScriptReport<'_> {
             "seeds": written.seed_count,
             "failed_seeds": failure.map_or(0, |failure| failure.seed_count),
             "failed_line": failure.map(|failure| failure.line),
-            "longest_outage_ms": written.harm.as_ref().map(|harm| harm.longest_outage_us.div_ceil(1_000)),
+            "longest_outage_ms": written.harm.as_ref().map(|harm| harm.switching_outage_us.div_ceil(1_000)),
             "lost_keys": written.harm.as_ref().map(|_| loss.map_or(0, |loss| loss.keys)),
             "lost_writes": written.harm.as_ref().map(|_| loss.map_or(0, |loss| loss.writes)),
             "exposed_after": self.exposure_after_script().is_some(),
             "slow_load": self.slow_load().map(|slow| json!({
                 "size": slow.bytes,
-                "longest_outage_ms": slow.longest_outage_us.div_ceil(1_000),
+                "longest_outage_ms": slow.switching_outage_us.div_ceil(1_000),
                 "stays_down": slow.stays_down,
                 "loses_data": slow.loses_data,
                 "finished": slow.is_finished,

@@ -1,6 +1,7 @@
 //! Reports which failure domains a cluster survives.
 
 mod bounds;
+mod domains;
 mod exposure;
 mod fault_free;
 mod headline;
@@ -16,15 +17,16 @@ pub(super) use script::ScriptReport;
 use crate::campaign::stats::SurvivalCaseResult;
 use crate::campaign::verdict::CampaignStatus;
 use crate::campaign::{Campaign, Finding};
-use crate::exhaustive::PartitionUnit;
-use crate::exhaustive::domains::FailureDomain;
 use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind, SurvivalSearch};
 use crate::report::command::wider_search_lines;
 use crate::report::explanation::schedule_outage_reason;
 use crate::report::layout::{COLUMNS, wrap, wrap_with_indents};
-use crate::report::{CampaignReport, abbreviated_list, entry, finding_id, outage_reason, remedy};
-use sim_analysis::placement::OutageReason;
-use sim_core::Seed;
+use crate::report::{CampaignReport, abbreviated_list, entry, finding_id, remedy};
+use crate::trial;
+use sim_analysis::domains::{DomainKind, FailureDomain};
+use sim_analysis::trace::format::DisplayNames;
+use sim_analysis::trial::Recovery;
+use sim_core::{Seed, Time};
 use sim_scenario::ScenarioFile;
 use sim_scenario::units::plural;
 
@@ -55,7 +57,7 @@ struct FaultCases<'a> {
 enum OutageMeasure {
     /// The workloads, for which an outage ends with a confirmed write.
     Clients,
-    /// The record of service, for which it ends once a master accepts writes.
+    /// A client on the majority side, for which it ends once a master accepts writes.
     Service,
 }
 
@@ -125,6 +127,7 @@ impl<'a> SurvivalReport<'a> {
         };
         let remedy = self.report.remedy.map(remedy::brief_lines).unwrap_or_default();
         let mut paragraphs = vec![
+            self.table_of_fatal_kind(),
             self.unknowns_paragraph(),
             self.script.script_loss_paragraph(),
             details,
@@ -156,6 +159,7 @@ impl<'a> SurvivalReport<'a> {
 
     fn full_paragraphs(&self) -> Vec<Vec<String>> {
         let mut paragraphs = Vec::from_iter(self.script.fault_free_paragraph());
+        paragraphs.extend(self.units().into_iter().map(|unit| self.domain_table(unit)));
         paragraphs.extend([
             self.unknowns_paragraph(),
             self.script.script_loss_paragraph(),
@@ -192,7 +196,7 @@ impl<'a> SurvivalReport<'a> {
         }
     }
 
-    fn units(&self) -> Vec<PartitionUnit> {
+    fn units(&self) -> Vec<DomainKind> {
         let mut units = Vec::from_iter(self.survival.domains.iter().map(|domain| domain.unit));
         units.dedup();
         units
@@ -204,8 +208,16 @@ impl<'a> SurvivalReport<'a> {
         first.filter(|finding| !finding.is_from_script())
     }
 
-    fn outage_reason(&self, finding: &Finding) -> Option<&'a OutageReason> {
-        self.campaign.shortage(self.report.stats, &finding.signature, finding.seed)
+    fn is_caused_by_layout(&self, finding: &Finding) -> bool {
+        self.campaign.is_caused_by_layout(self.report.stats, &finding.signature, finding.seed)
+    }
+
+    /// Replays a test case, and formats the reasons that its nodes record for their outage.
+    fn reasons(&self, seed: Seed, format: fn(&Recovery, &DisplayNames) -> String) -> String {
+        let Ok(plan) = trial::load(&self.campaign.generate_case(seed)) else {
+            return String::new();
+        };
+        format(&trial::recovery(&plan, Time::ZERO), &DisplayNames::with_prefix(&plan.roster))
     }
 
     fn cases_matching(&self, is_wanted: impl Fn(&SurvivalFault) -> bool) -> FaultCases<'a> {
@@ -242,11 +254,10 @@ impl<'a> SurvivalReport<'a> {
 
     fn counterexample(&self, finding: &Finding) -> Vec<String> {
         let fault = self.survival.loss(finding.seed);
-        let mut sentences = match (self.survival.domain(fault), self.outage_reason(finding)) {
-            (Some(domain), Some(reason)) => {
-                vec![outage_reason::describe_domain_loss(domain, reason)]
-            }
-            _ => entry::describe_consequences(finding, self.report.replays),
+        let mut sentences = if self.is_caused_by_layout(finding) {
+            vec![self.reasons(finding.seed, Recovery::describe)]
+        } else {
+            entry::describe_consequences(finding, self.report.replays)
         };
         if fault.kind.isolates_clients() || fault.kind.partial_shape().is_some() {
             sentences.insert(0, "Clients reach both sides.".to_owned());
@@ -337,7 +348,11 @@ impl FaultCases<'_> {
     }
 
     fn stays_down(&self) -> bool {
-        self.cases.iter().any(|(_, case)| case.is_down)
+        self.cases.iter().any(|(_, case)| case.is_stuck())
+    }
+
+    fn is_undecided(&self) -> bool {
+        self.cases.iter().any(|(_, case)| case.is_undecided)
     }
 
     /// Returns true if no seed recovers during the cut. With only some, elections were unlucky.

@@ -296,8 +296,10 @@ impl<'a> SurvivalReport<'a> {
     fn worst_outage(&self, all: &[&FaultCases<'_>], result: &PromiseResult) -> Option<String> {
         let endless = all.iter().filter(|cases| cases.stays_down()).count();
         let until_heal = all.iter().filter(|cases| cases.is_down_until_heal()).count();
+        let undecided = all.iter().filter(|cases| cases.is_undecided()).count();
         for (count, text) in [
             (endless, "the outage never ends"),
+            (undecided, "the outage outlasts the test case"),
             (until_heal, "service does not return during the cut"),
         ] {
             if count == all.len() {

@@ -14,7 +14,7 @@
 mod agreement;
 mod listing;
 mod node_state;
-mod quiet_period;
+pub(crate) mod quiet_period;
 
 use agreement::ViewConsistency;
 pub(crate) use listing::ListingSample;

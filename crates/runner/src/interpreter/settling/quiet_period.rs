@@ -58,7 +58,7 @@ pub(super) fn min_quiet_period(plan: &Plan, view: &dyn ClusterView) -> Span {
 }
 
 /// Returns the time at which the cluster has settled, if it stays unchanged from `quiet_since` on.
-pub(super) fn end(
+pub(crate) fn end(
     plan: &Plan,
     script: &ScriptState,
     view: &dyn ClusterView,

@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
-use crate::trial::KeyCount;
 use crate::trial::healing::Heal;
 use crate::trial::resyncs::{DataPhases, ReplicaGap};
+use crate::trial::{KeyCount, Recovery, RunEnd};
 use sim_core::{NodeId, Span};
 use sim_engine::{NodeNo, World};
 use sim_node::Access;
@@ -14,137 +14,174 @@ use sim_runner::interpreter::ClusterView as _;
 use sim_scenario::diagnostic::Diagnostic;
 
 /// The result of one run.
-#[derive(Debug, Clone)]
-pub struct TrialRun {
+#[derive(Debug, Clone, Default)]
+pub struct Outcome {
+    pub recovery: Recovery,
     /// The outcome for each master's slots, in the order of `Plan::masters`.
     pub shards: Vec<ShardOutcome>,
     /// The number of acknowledged writes that are lost, at the cluster's real rate if that is known.
-    pub(crate) lost_writes: u64,
+    pub lost_writes: u64,
+    /// The number of simulated writes that were acknowledged, and confirmed if the clients use WAIT.
+    pub acknowledged_writes: u64,
     /// Whether the workloads paused during a resync before a later fault, so that more writes would
     /// have been lost than `lost_writes` counts.
-    pub(crate) has_sampled_writes: bool,
+    pub has_sampled_writes: bool,
     /// The nodes that are not running at the end.
-    pub(crate) down: Vec<NodeNo>,
+    pub down: Vec<NodeNo>,
     /// The final state of each node, indexed by node number.
     pub nodes: Vec<FinalNodeState>,
     /// The nodes that were stopped, paused or loading at each point at which this set changed, with
     /// the time since the fault.
-    pub(crate) down_periods: Vec<(Span, Vec<NodeNo>)>,
+    pub down_periods: Vec<(Span, Vec<NodeNo>)>,
     /// The times at which severed paths were restored, in order.
-    pub(crate) heals: Vec<Heal>,
+    pub heals: Vec<Heal>,
     /// The events of the pod steps, in order.
-    pub(crate) pods: Vec<sim_runner::PodEvent>,
+    pub pods: Vec<sim_runner::PodEvent>,
     /// Whether all slots were available before the fault.
-    pub(crate) started_healthy: bool,
+    pub started_healthy: bool,
     /// Whether a fault cut the clients off from a node.
-    pub(crate) partitions_clients: bool,
+    pub partitions_clients: bool,
     /// The error that ended the run early, if any.
     pub failure: Option<Diagnostic>,
     /// The known differences from real servers that can have changed the result.
-    pub(crate) differences: Vec<KnownDifference>,
+    pub differences: Vec<KnownDifference>,
+}
+
+/// A kind of client. Their outages differ while a replaced master is still running.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Client {
+    /// Uses only the masters that the majority uses. Every headline gives the outage of this client.
+    MajoritySide,
+    /// Stays with its master for as long as that responds.
+    Staying,
+    /// Uses any master that serves it, even one whose writes will be lost.
+    Switching,
+}
+
+/// The service that one kind of client gets from a shard.
+#[derive(Debug, Clone, Default)]
+pub struct Availability {
+    /// The outages after the fault, in order. An outage that never ends lasts until the end of the
+    /// run.
+    pub outages: Vec<ShardOutage>,
+    /// Whether all of the slots accept writes at the end.
+    pub is_served: bool,
 }
 
 /// The availability and the keys of the slots that one master owned at the start.
 #[derive(Debug, Clone, Default)]
 pub struct ShardOutcome {
-    /// The outages after the fault, in order. An outage that never ends lasts until the end of the
-    /// run.
-    pub(crate) outages: Vec<ShardOutage>,
-    /// The outages of a client that switches to a serving master at once.
-    pub(crate) switching_client_outages: Vec<ShardOutage>,
-    /// Whether all of the slots accept writes at the end.
-    pub(crate) served: bool,
+    pub majority: Availability,
+    pub staying: Availability,
+    pub switching: Availability,
     /// Whether two running masters claim one of the slots at the end.
-    pub(crate) is_split: bool,
+    pub is_split: bool,
     /// The first node that took over from the original master after the fault.
     pub promoted: Option<NodeNo>,
     /// Every change of master, with the time since the fault.
-    pub(crate) successors: Vec<(Span, NodeNo)>,
+    pub successors: Vec<(Span, NodeNo)>,
     /// The time from the remedy to recovery. `None` if there was no remedy or no recovery.
-    pub(crate) mitigated_after: Option<Span>,
-    pub(crate) replica_gap: ReplicaGap,
+    pub mitigated_after: Option<Span>,
+    pub replica_gap: ReplicaGap,
     pub keys: KeyCount,
     pub details: OutageDetails,
 }
 
-/// The cause of a shard's outage, and its length for other clients than the scenario's.
+/// The cause of a shard's outage, and its length on each side of a partition.
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]
 pub struct OutageDetails {
     /// The state at the end if the shard is not served, and otherwise the longest state of outage.
-    pub(crate) cause: Option<Access>,
-    /// The longest outage for a client that switches to a serving master at once.
-    pub for_switching_client: Span,
+    pub cause: Option<Access>,
     /// The longest outage on a side of a partition that contains the shard's original master.
-    pub(crate) on_master_side: Option<Span>,
+    pub on_master_side: Option<Span>,
     /// The longest outage on any other side.
-    pub(crate) on_other_side: Option<Span>,
+    pub on_other_side: Option<Span>,
     /// The time during which a master accepted doomed writes.
-    pub(crate) doomed_write_time: Span,
+    pub doomed_write_time: Span,
 }
 
 /// A period in which some slots of a shard do not accept writes. Times are relative to the fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ShardOutage {
-    pub(crate) from: Span,
-    pub(crate) to: Span,
+pub struct ShardOutage {
+    pub from: Span,
+    pub to: Span,
 }
 
 /// The state of a node at the end of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FinalNodeState {
-    pub(crate) address: SocketAddr,
-    pub(crate) id: Option<NodeId>,
+    pub address: SocketAddr,
+    pub id: Option<NodeId>,
     /// Whether the node is running as a master that claims slots.
-    pub(crate) owns_slots: bool,
-    pub(crate) is_master: bool,
+    pub owns_slots: bool,
+    pub is_master: bool,
     /// Whether the node is running under a new ID, because it has lost its nodes.conf or was reset.
     pub has_new_id: bool,
     /// Whether the node is running and has a working replication link to a master.
-    pub(crate) is_synced: bool,
+    pub is_synced: bool,
     /// Whether the node refuses writes because of `min-replicas-to-write`.
-    pub(crate) lacks_replicas: bool,
+    pub lacks_replicas: bool,
     /// Whether the node has a process, even a paused one.
-    pub(crate) has_process: bool,
+    pub has_process: bool,
     /// Whether the node lost acknowledged writes by restarting without an AOF.
-    pub(crate) has_lost_unsaved_writes: bool,
-    pub(crate) phases: DataPhases,
+    pub has_lost_unsaved_writes: bool,
+    pub phases: DataPhases,
 }
 
-impl TrialRun {
-    /// Returns true if all slots are available at the end.
+impl Outcome {
     #[must_use]
-    pub(crate) fn has_recovered(&self) -> bool {
-        self.shards.iter().all(|shard| shard.served)
-    }
-
-    /// Returns the nodes that were stopped, paused or loading at a time after the fault.
-    #[must_use]
-    pub(crate) fn absent_at(&self, time: Span) -> &[NodeNo] {
-        let latest = self.down_periods.iter().rfind(|(since, _)| *since <= time);
-        latest.map_or(&[], |(_, nodes)| nodes)
+    pub fn has_recovered(&self) -> bool {
+        self.recovery.end == RunEnd::Recovered
     }
 }
 
 impl ShardOutage {
     #[must_use]
-    pub(crate) fn length(self) -> Span {
+    pub fn length(self) -> Span {
         Span(self.to.0 - self.from.0)
     }
 }
 
+impl Availability {
+    pub(super) fn longest(&self) -> Span {
+        self.outages.iter().map(|outage| outage.length()).max().unwrap_or_default()
+    }
+}
+
 impl ShardOutcome {
+    #[must_use]
+    pub fn availability(&self, client: Client) -> &Availability {
+        match client {
+            Client::MajoritySide => &self.majority,
+            Client::Staying => &self.staying,
+            Client::Switching => &self.switching,
+        }
+    }
+
+    /// Returns the outages on the majority side.
+    #[must_use]
+    pub fn outages(&self) -> &[ShardOutage] {
+        &self.majority.outages
+    }
+
+    /// Returns true if the majority side serves all of the slots at the end.
+    #[must_use]
+    pub fn is_served(&self) -> bool {
+        self.majority.is_served
+    }
+
     /// Returns the number of keys that are gone. Once a shard accepts writes again without a key,
     /// a copy on another node no longer helps.
     #[must_use]
-    pub(crate) fn lost_keys(&self) -> u32 {
-        if self.served { self.keys.missing() } else { self.keys.lost() }
+    pub fn lost_keys(&self) -> u32 {
+        if self.is_served() { self.keys.missing() } else { self.keys.lost() }
     }
 
     /// Returns the time from the fault to the end of the last outage.
     #[must_use]
-    pub(crate) fn recovered_after(&self) -> Span {
-        self.outages.last().map_or(Span::ZERO, |outage| outage.to)
+    pub fn recovered_after(&self) -> Span {
+        self.outages().last().map_or(Span::ZERO, |outage| outage.to)
     }
 }
 

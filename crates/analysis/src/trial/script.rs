@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use crate::trial::resyncs::data_allowance;
 use sim_core::{Span, Time};
 use sim_runner::{Record, RecordEvent, Sink};
-use sim_scenario::plan::ScriptBuilder;
+use sim_scenario::plan::{LIMIT_MAX, Plan, ScriptBuilder};
 use sim_scenario::step::Step;
 use sim_scenario::units::SpanRange;
 
@@ -14,34 +14,47 @@ use sim_scenario::units::SpanRange;
 /// the nodes' cron cycles.
 const WARM_UP: SpanRange = SpanRange { low: Span::secs(5), high: Span::secs(7) };
 
+/// The time limit in node timeouts. It exceeds the longest quiet period.
+const LIMIT_TIMEOUTS: u64 = 60;
+const LIMIT_MIN: Span = Span::secs(300);
+
 const BEGIN: &str = "trial: keys are written";
 const FAULT: &str = "trial: the fault";
 const REMEDY: &str = "trial: the remedy";
 const FINISH: &str = "trial: the cluster settles";
 
 /// Starts a trial. Keys are written to every shard, and replicate during a warm-up of 5 to 7 s.
-pub(crate) fn begin(script: &mut ScriptBuilder) {
+pub fn begin(script: &mut ScriptBuilder) {
     script.push(Step::Note(BEGIN.to_owned()));
     script.push(Step::Wait(WARM_UP));
 }
 
 /// Marks the start of the fault. Outages are timed from here, and the keys that exist here are the
 /// ones that are looked for at the end.
-pub(crate) fn mark_fault(script: &mut ScriptBuilder) {
+pub fn mark_fault(script: &mut ScriptBuilder) {
     script.push(Step::Note(FAULT.to_owned()));
 }
 
 /// Marks the start of the remedy.
-pub(crate) fn mark_remedy(script: &mut ScriptBuilder) {
+pub fn mark_remedy(script: &mut ScriptBuilder) {
     script.push(Step::Note(REMEDY.to_owned()));
 }
 
-/// Ends a trial as soon as the cluster has settled, or `horizon` after the last save, load or
-/// resync at the latest.
-pub(crate) fn finish(script: &mut ScriptBuilder, horizon: Span) {
+/// Ends a trial as soon as its outcome is certain. The steps so far are over within `pending`.
+pub fn finish(script: &mut ScriptBuilder, pending: Span) {
     script.push(Step::Note(FINISH.to_owned()));
-    let allowance = data_allowance(&script.plan);
-    script.push(Step::wait(horizon + allowance));
+    let limit = time_limit(&script.plan);
+    script.push(Step::wait(pending + limit));
+
+    // The scenario's own limit is for its steps.
+    let header = &mut script.plan.header;
+    header.limit = (header.limit + limit).min(LIMIT_MAX);
+}
+
+/// Returns the time after its last step at which a run is given up as undecided.
+#[must_use]
+pub fn time_limit(plan: &Plan) -> Span {
+    plan.longest_node_timeout().times(LIMIT_TIMEOUTS).max(LIMIT_MIN) + data_allowance(plan)
 }
 
 /// The times at which the script has reached each phase.

@@ -2,16 +2,16 @@
 
 use std::net::SocketAddr;
 
+use crate::trial::ending::ActivityMonitor;
 use crate::trial::roles::ShardRoles;
-use crate::trial::settling::ActivityMonitor;
 use sim_core::{Span, Time};
 use sim_engine::{NodeNo, ProcessStatus, World};
-use sim_node::{ExceededLimit, LinkId, MasterLinkState};
+use sim_node::{LinkId, MasterLinkState};
 use sim_runner::is_loading_or_syncing;
 use sim_scenario::plan::Plan;
 
 const INTERVAL: Span = Span::millis(200);
-/// A resync counts as looping once the master has dropped it this often.
+/// A resync is not waited for once the master has dropped it this often.
 const DROPS_PER_LOOP: u32 = 2;
 /// The resyncs that a run may have to wait for: those of a loop, and one of another replica.
 const RESYNCS_MAX: u64 = DROPS_PER_LOOP as u64 + 1;
@@ -20,31 +20,31 @@ const TRANSFERS_MAX: u32 = 5;
 
 /// The slow phases that a node has gone through since the fault.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct DataPhases {
+pub struct DataPhases {
     /// Whether the node was blocked by its final save.
-    pub(crate) has_saved: bool,
+    pub has_saved: bool,
     /// Whether the node has loaded a file at startup.
-    pub(crate) has_loaded: bool,
-    pub(crate) has_synced: bool,
-    /// The limit of the output buffer that keeps the node from completing a full resync.
-    pub(crate) loop_limit: Option<ExceededLimit>,
+    pub has_loaded: bool,
+    /// Whether the node has loaded the data of its master, or has been dropped before it could.
+    pub has_resynced: bool,
 }
 
 impl DataPhases {
-    pub(crate) fn has_moved_data(self) -> bool {
-        self.has_saved || self.has_loaded || self.has_synced || self.loop_limit.is_some()
+    #[must_use]
+    pub fn has_moved_data(self) -> bool {
+        self.has_saved || self.has_loaded || self.has_resynced
     }
 }
 
 /// The time for which a shard that had a synced replica at the fault has none.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct ReplicaGap {
+pub struct ReplicaGap {
     /// The longest gap that has ended.
-    pub(crate) longest: Span,
+    pub longest: Span,
     /// Whether the shard has no synced replica at the end of the run.
-    pub(crate) is_open: bool,
+    pub is_open: bool,
     /// Whether the master has exited during a gap, while one of its replicas had a process.
-    pub(crate) has_lost_master: bool,
+    pub has_lost_master: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -70,13 +70,11 @@ struct ShardProgress {
 #[derive(Debug)]
 pub(super) struct ResyncLog<'a> {
     plan: &'a Plan,
-    /// The plan's [`data_allowance`].
-    pub(super) allowance: Span,
+    has_slow_data: bool,
     nodes: Vec<NodeProgress>,
     shards: Vec<ShardProgress>,
     /// Whether a node is saving, loading or syncing, apart from a resync that loops.
     pub(super) is_busy: bool,
-    pub(super) last_busy: Time,
     next_update: Time,
 }
 
@@ -100,17 +98,12 @@ impl<'a> ResyncLog<'a> {
     pub(super) fn new(plan: &'a Plan) -> ResyncLog<'a> {
         ResyncLog {
             plan,
-            allowance: data_allowance(plan),
+            has_slow_data: data_allowance(plan) > Span::ZERO,
             nodes: vec![NodeProgress::default(); plan.nodes.len()],
             shards: vec![ShardProgress::default(); plan.masters.len()],
             is_busy: false,
-            last_busy: Time::ZERO,
             next_update: Time::ZERO,
         }
-    }
-
-    pub(super) fn has_slow_data(&self) -> bool {
-        self.allowance > Span::ZERO
     }
 
     pub(super) fn phases(&self, node: NodeNo) -> DataPhases {
@@ -129,7 +122,7 @@ impl<'a> ResyncLog<'a> {
         activity: &ActivityMonitor,
         node: NodeNo,
     ) -> bool {
-        self.has_slow_data()
+        self.has_slow_data
             && (activity.is_in_final_save(world, node)
                 || world.node(node).is_some_and(|server| server.is_loading()))
     }
@@ -164,7 +157,7 @@ impl<'a> ResyncLog<'a> {
     }
 
     fn is_due(&mut self, world: &World) -> bool {
-        if !self.has_slow_data() || world.now() < self.next_update {
+        if !self.has_slow_data || world.now() < self.next_update {
             return false;
         }
         self.next_update = world.now() + INTERVAL;
@@ -172,7 +165,7 @@ impl<'a> ResyncLog<'a> {
     }
 
     fn count_drops(&mut self, world: &World, activity: &mut ActivityMonitor) {
-        for (address, limit) in activity.dropped_replicas.drain(..) {
+        for address in activity.dropped_replicas.drain(..) {
             let Some(node) = self.plan.roster.all().find(|&node| world.address(node) == address)
             else {
                 continue;
@@ -183,9 +176,7 @@ impl<'a> ResyncLog<'a> {
                 continue;
             }
             progress.drops += 1;
-            if progress.drops >= DROPS_PER_LOOP {
-                progress.phases.loop_limit = Some(limit);
-            }
+            progress.phases.has_resynced = true;
         }
     }
 
@@ -202,13 +193,12 @@ impl<'a> ResyncLog<'a> {
             progress.is_syncing = !is_starting && is_loading_or_syncing(server);
             progress.phases.has_saved |= is_saving;
             progress.phases.has_loaded |= is_starting;
-            progress.phases.has_synced |= progress.is_syncing && server.is_loading();
+            progress.phases.has_resynced |= progress.is_syncing && server.is_loading();
 
             // A replica that was dropped during its load has a link for a moment, until it reads
             // the end of the connection.
             if progress.drops > 0 && has_caught_up(world, self.plan, node) {
                 progress.drops = 0;
-                progress.phases.loop_limit = None;
             }
 
             if let MasterLinkState::Transfer { link, .. } = server.replication.upstream {
@@ -219,13 +209,10 @@ impl<'a> ResyncLog<'a> {
             }
 
             let is_advancing = progress.is_syncing
-                && progress.phases.loop_limit.is_none()
+                && progress.drops < DROPS_PER_LOOP
                 && progress.transfers < TRANSFERS_MAX;
             let is_paused = world.status(node) == ProcessStatus::Paused;
             self.is_busy |= !is_paused && (is_saving || is_starting || is_advancing);
-        }
-        if self.is_busy {
-            self.last_busy = world.now();
         }
     }
 

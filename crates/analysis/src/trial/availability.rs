@@ -1,24 +1,25 @@
 //! Reads the outages of each shard from the record of service.
 
-use crate::trial::{OutageDetails, ShardOutage, ShardOutcome};
+use crate::trial::recovery::since_fault;
+use crate::trial::{Availability, OutageDetails, ShardOutage, ShardOutcome};
 use sim_core::{SlotSet, Span, Time};
-use sim_engine::{
-    Downtime, InitialMaster, LONG_STALL, OutagePeriod, ServiceHistory, ServiceRecord,
-};
+use sim_engine::{Downtime, InitialMaster, LONG_STALL, ServiceRecord};
 
 /// The outages of a run from its fault on.
 pub(super) struct TrialDowntime<'a> {
     record: &'a ServiceRecord,
     fault: Time,
-    clients: Downtime,
+    majority: Downtime,
+    staying: Downtime,
     sides: Vec<Downtime>,
 }
 
 impl<'a> TrialDowntime<'a> {
     pub(super) fn new(record: &'a ServiceRecord, fault: Time) -> TrialDowntime<'a> {
-        let clients = since_fault(&record.clients, fault);
+        let majority = since_fault(record.majority_history(), fault);
+        let staying = since_fault(&record.clients, fault);
         let sides = record.sides.iter().map(|side| since_fault(&side.history, fault)).collect();
-        TrialDowntime { record, fault, clients, sides }
+        TrialDowntime { record, fault, majority, staying, sides }
     }
 
     /// Returns true if all slots of `masters` were served just before the fault.
@@ -31,18 +32,17 @@ impl<'a> TrialDowntime<'a> {
 
     /// Returns the availability of a master's slots. The other fields have their defaults.
     pub(super) fn of_shard(&self, master: &InitialMaster) -> ShardOutcome {
-        let downtime = outages_affecting(&self.clients, &master.slots);
-        let served_nowhere = downtime.filter(|period| period.service.served_by.is_none());
+        let staying = outages_affecting(&self.staying, &master.slots);
         let mut details = OutageDetails {
-            cause: downtime.by_cause().first().map(|cause| cause.service.access),
-            for_switching_client: self.longest(&served_nowhere),
+            cause: staying.by_cause().first().map(|cause| cause.service.access),
             doomed_write_time: self.doomed_time(&master.slots),
             ..OutageDetails::default()
         };
 
         // Each side of a partition has its own outages.
         for (side, side_downtime) in self.record.sides.iter().zip(&self.sides) {
-            let longest = Some(self.longest(&outages_affecting(side_downtime, &master.slots)));
+            let longest =
+                Some(self.availability(&outages_affecting(side_downtime, &master.slots)).longest());
             if side.nodes.contains(&master.node) {
                 details.on_master_side = details.on_master_side.max(longest);
             } else {
@@ -51,9 +51,9 @@ impl<'a> TrialDowntime<'a> {
         }
 
         ShardOutcome {
-            outages: self.outages(&downtime),
-            switching_client_outages: self.outages(&served_nowhere),
-            served: !downtime.is_ongoing(),
+            majority: self.availability(&outages_affecting(&self.majority, &master.slots)),
+            switching: self.availability(&staying.filter(|it| it.service.served_by.is_none())),
+            staying: self.availability(&staying),
             details,
             ..ShardOutcome::default()
         }
@@ -67,7 +67,7 @@ impl<'a> TrialDowntime<'a> {
         Span(doomed.map(|period| period.length().0).sum())
     }
 
-    fn outages(&self, downtime: &Downtime) -> Vec<ShardOutage> {
+    fn availability(&self, downtime: &Downtime) -> Availability {
         let mut outages: Vec<ShardOutage> = Vec::new();
         for (from, to) in downtime.intervals() {
             let outage = ShardOutage {
@@ -84,25 +84,11 @@ impl<'a> TrialDowntime<'a> {
                 _ => outages.push(outage),
             }
         }
-        outages
-    }
-
-    fn longest(&self, downtime: &Downtime) -> Span {
-        self.outages(downtime).into_iter().map(ShardOutage::length).max().unwrap_or_default()
+        Availability { outages, is_served: !downtime.is_ongoing() }
     }
 }
 
 /// Returns the outages that affect any of `slots`.
 fn outages_affecting(downtime: &Downtime, slots: &SlotSet) -> Downtime {
     downtime.filter(|period| slots.overlaps_range(period.first, period.last))
-}
-
-/// Returns the outages that end after the fault. A migration that was broken before the fault is left
-/// out, because one such slot would hide the effect of the fault on its whole shard.
-pub(super) fn since_fault(history: &ServiceHistory, fault: Time) -> Downtime {
-    let downtime = history.downtime().filter(|period| period.to > fault || period.is_ongoing);
-    let is_migrating = |period: &OutagePeriod| period.service.ask_source.is_some();
-    let broken: SlotSet =
-        downtime.filter(|period| is_migrating(period) && period.from < fault).slots();
-    downtime.filter(|period| !(is_migrating(period) && broken.contains(period.first)))
 }

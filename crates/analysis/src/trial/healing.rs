@@ -4,9 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::trial::{ShardOutcome, TrialRun};
+use crate::trial::Outcome;
 use sim_core::{Span, Time};
-use sim_engine::{NodeNo, Path, Paths, Site, World};
+use sim_engine::{Path, Site, World};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 
@@ -15,15 +15,11 @@ const SEVERE_LOSS_PER_MILLE: u16 = 500;
 
 /// The end of a partition, or of a delay or a packet loss that is as bad as one.
 #[derive(Debug, Clone)]
-pub(crate) struct Heal {
+pub struct Heal {
     /// The time since the first fault.
-    pub(crate) after: Span,
+    pub after: Span,
     /// False if the paths were only slow or lossy.
-    pub(crate) is_partition: bool,
-    /// The nodes that were outside the side with the most masters.
-    pub(crate) cut_off: Vec<NodeNo>,
-    /// The nodes that the clients did not reach.
-    pub(crate) unreachable_nodes: Vec<NodeNo>,
+    pub is_partition: bool,
 }
 
 pub(super) struct HealLog<'a> {
@@ -70,7 +66,8 @@ impl<'a> HealLog<'a> {
         if self.broken_paths.is_empty() {
             self.broken_since = last_fault;
         } else if !self.broken_paths.is_subset(&severed) && !self.is_brief_flap(last_fault) {
-            self.heals.push(self.heal(last_fault.since(first_fault)));
+            let after = last_fault.since(first_fault);
+            self.heals.push(Heal { after, is_partition: self.has_closed_path });
         }
         self.broken_paths = severed;
         self.has_closed_path = has_closed_path;
@@ -87,45 +84,16 @@ impl<'a> HealLog<'a> {
         let has_pattern = self.plan.steps.iter().any(|step| matches!(step.step, Step::Pattern(_)));
         has_pattern && end.since(self.broken_since) < self.node_timeout
     }
+}
 
-    fn heal(&self, after: Span) -> Heal {
-        let mut paths = Paths::new(self.plan.nodes.len() as u32);
-        for &(from, to) in &self.broken_paths {
-            paths.change(from, to, |path| path.cut = true);
-        }
-
-        let voters = self.plan.masters.iter().filter(|master| !master.slots.is_empty());
-        let count_voters =
-            |side: &Vec<NodeNo>| voters.clone().filter(|voter| side.contains(&voter.node)).count();
-        let largest = paths.components().into_iter().max_by_key(count_voters).unwrap_or_default();
-        let is_hidden = |&node: &NodeNo| {
-            let client_paths = [(Site::Clients, node.into()), (node.into(), Site::Clients)];
-            client_paths.iter().any(|path| self.broken_paths.contains(path))
+impl Outcome {
+    /// Returns the last heal until which some slots are unavailable on the majority side.
+    #[must_use]
+    pub fn awaited_heal(&self) -> Option<&Heal> {
+        let outages = self.shards.iter().flat_map(|shard| shard.outages());
+        let is_awaited = |heal: &&Heal| {
+            outages.clone().any(|outage| outage.from < heal.after && heal.after <= outage.to)
         };
-
-        let members = || self.plan.roster.members();
-        Heal {
-            after,
-            is_partition: self.has_closed_path,
-            cut_off: members().filter(|node| !largest.contains(node)).collect(),
-            unreachable_nodes: members().filter(is_hidden).collect(),
-        }
-    }
-}
-
-impl TrialRun {
-    /// Returns the last heal until which some slots are unavailable on every side.
-    pub(crate) fn awaited_heal(&self) -> Option<&Heal> {
-        let is_awaited = |heal: &&Heal| self.shards.iter().any(|shard| shard.awaits(heal.after));
         self.heals.iter().rfind(is_awaited)
-    }
-}
-
-impl ShardOutcome {
-    fn awaits(&self, heal: Span) -> bool {
-        // A client that stays with a replaced master has an outage that the cluster does not have.
-        let is_replaced = self.successors.iter().any(|&(since, _)| since < heal);
-        let outages = if is_replaced { &self.switching_client_outages } else { &self.outages };
-        outages.iter().any(|outage| outage.from < heal && heal <= outage.to)
     }
 }

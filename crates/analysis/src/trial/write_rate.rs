@@ -6,12 +6,12 @@ use sim_engine::Pace;
 use sim_scenario::plan::Plan;
 
 /// Returns the writes per second of the whole cluster, at which lost writes are counted.
-pub(crate) fn write_rate(plan: &Plan) -> u64 {
+pub fn write_rate(plan: &Plan) -> u64 {
     real_rate(plan).unwrap_or_else(|| simulated_rate(plan))
 }
 
 /// Returns the rate that INFO shows or that `[data]` states.
-pub(crate) fn real_rate(plan: &Plan) -> Option<u64> {
+pub fn real_rate(plan: &Plan) -> Option<u64> {
     let owners = plan.masters.iter().filter(|master| !master.slots.is_empty());
     owners.map(|master| plan.nodes[master.node.index()].data.write_commands).sum()
 }

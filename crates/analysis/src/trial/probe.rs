@@ -5,16 +5,16 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use crate::trial::availability::TrialDowntime;
+use crate::trial::ending::{ActivityMonitor, JudgedService};
 use crate::trial::healing::HealLog;
 use crate::trial::keys::{self, KeyInventory};
 use crate::trial::resyncs::ResyncLog;
 use crate::trial::roles::ShardRoles;
 use crate::trial::script::PhaseTimes;
-use crate::trial::settling::ActivityMonitor;
-use crate::trial::{FinalNodeState, ShardOutcome, TrialRun};
+use crate::trial::{FinalNodeState, Outcome, ShardOutcome};
 use sim_core::{NodeId, Seed, Span, Time};
 use sim_engine::{ClientNo, NodeNo, ProcessStatus, Simulation, World, WriteLossCause};
-use sim_runner::{Options, Sampler};
+use sim_runner::{Options, Sampler, ScriptStatus};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 
@@ -59,19 +59,24 @@ struct TrialProbe<'a> {
     first_write_gap: Option<Time>,
     /// The cause of each lost write.
     losses: Vec<WriteLossCause>,
+    acknowledged_writes: u64,
     next_sample: Time,
     next_slow_check: Time,
+    /// The last time at which a step was pending.
+    last_pending: Time,
+    /// Set once the outcome is certain.
+    judged: Option<JudgedService>,
 }
 
 /// Runs a trial's plan with one seed. Returns the result and the final state.
 #[must_use]
-pub fn run(plan: &Plan, seed: Seed) -> (TrialRun, World) {
+pub fn run(plan: &Plan, seed: Seed) -> (Outcome, World) {
     let options = Options { seed: Some(seed), without_logs: true, ..Options::default() };
     let marks = PhaseTimes::default();
     let mut probe = TrialProbe {
         plan,
         phase_times: &marks,
-        activity: Rc::default(),
+        activity: Rc::new(RefCell::new(ActivityMonitor::new(plan))),
         roles: ShardRoles::new(&plan.masters),
         heals: HealLog::new(plan),
         resyncs: ResyncLog::new(plan),
@@ -84,15 +89,18 @@ pub fn run(plan: &Plan, seed: Seed) -> (TrialRun, World) {
         writes_until: Time::ZERO,
         first_write_gap: None,
         losses: Vec::new(),
+        acknowledged_writes: 0,
         next_sample: Time::ZERO,
         next_slow_check: Time::ZERO,
+        last_pending: Time::ZERO,
+        judged: None,
     };
 
     let observer = Box::new(Rc::clone(&probe.activity));
     // The runner's output sets the phase times, which the probe reads during the run.
     let mut sink = &marks;
     let finished = sim_runner::run_sampled(plan, &options, &mut sink, observer, &mut probe);
-    let run = TrialRun {
+    let run = Outcome {
         failure: finished.summary.failure,
         differences: sim_runner::differences::reached(plan, &finished.world),
         ..probe.result(&finished.world)
@@ -105,7 +113,11 @@ impl Sampler for TrialProbe<'_> {
         INTERVAL
     }
 
-    fn sample(&mut self, simulation: &mut Simulation, is_idle: bool) -> ControlFlow<()> {
+    fn sample(
+        &mut self,
+        simulation: &mut Simulation,
+        script: &dyn ScriptStatus,
+    ) -> ControlFlow<()> {
         let now = simulation.now();
         if now < self.next_sample || self.phase_times.begin.get().is_none() {
             return ControlFlow::Continue(());
@@ -128,6 +140,7 @@ impl Sampler for TrialProbe<'_> {
             // The script may have added keys since the trial wrote its own.
             self.key_inventory.collect(&simulation.world);
         }
+        self.activity.borrow_mut().recorder.scan_addresses(&simulation.world);
         self.roles.update(&simulation.world, fault_at);
         self.heals.update(
             &simulation.world,
@@ -135,53 +148,54 @@ impl Sampler for TrialProbe<'_> {
             self.activity.borrow().last_fault.max(fault_at),
         );
         self.resyncs.update(&simulation.world, &mut self.activity.borrow_mut(), &self.roles);
-        self.pace_workloads(simulation, fault_at, is_idle);
-        self.finish_if_settled(simulation, fault_at, is_idle)
+        self.pace_workloads(simulation, fault_at, script.is_idle());
+        self.finish_if_over(simulation, script, fault_at)
     }
 }
 
 impl TrialProbe<'_> {
-    /// Ends the run during the script's final wait, once the cluster has settled or time is up.
-    fn finish_if_settled(
+    /// Ends the run during the script's final wait, once its outcome is certain or time is up.
+    fn finish_if_over(
         &mut self,
-        simulation: &mut Simulation,
+        simulation: &Simulation,
+        script: &dyn ScriptStatus,
         fault_at: Time,
-        is_idle: bool,
     ) -> ControlFlow<()> {
         let Some(final_wait_start) = self.phase_times.finish.get() else {
             return ControlFlow::Continue(());
         };
         let now = simulation.now();
-        let is_last_sample = self.is_at_horizon(final_wait_start, now);
+        let is_last_sample = now + INTERVAL >= final_wait_start + self.final_wait();
         if now < self.next_slow_check && !is_last_sample {
             return ControlFlow::Continue(());
         }
         self.next_slow_check = now + SLOW_INTERVAL;
 
-        let has_settled = is_idle
-            && !self.resyncs.is_busy
-            && self.activity.borrow_mut().has_settled(simulation, fault_at, final_wait_start);
-        if !is_last_sample && !has_settled {
+        if !script.is_idle() || self.resyncs.is_busy {
+            self.last_pending = now;
+        } else {
+            let idle_since = final_wait_start.max(self.last_pending);
+            let mut activity = self.activity.borrow_mut();
+            self.judged = activity.poll(self.plan, simulation, script, fault_at, idle_since);
+        }
+        if !is_last_sample && self.judged.is_none() {
             return ControlFlow::Continue(());
         }
 
         let summaries =
             simulation.workloads.workloads().map(|workload| workload.summary(&simulation.world));
         for summary in summaries {
+            self.acknowledged_writes += summary.acknowledged;
             self.losses.extend(summary.losses.iter().map(|loss| summary.events[loss.event].cause));
         }
         ControlFlow::Break(())
     }
 
-    /// Returns true if the script's final wait is over. Its allowance for the data only counts for
-    /// as long as the data needs it.
-    fn is_at_horizon(&self, finish: Time, now: Time) -> bool {
-        let Some(Step::Wait(wait)) = self.plan.steps.last().map(|step| &step.step) else {
-            return false;
-        };
-        let horizon = Span(wait.low.0.saturating_sub(self.resyncs.allowance.0));
-        let end = (finish.max(self.resyncs.last_busy) + horizon).min(finish + wait.low);
-        now + INTERVAL >= end
+    fn final_wait(&self) -> Span {
+        match self.plan.steps.last().map(|planned| &planned.step) {
+            Some(Step::Wait(wait)) => wait.low,
+            _ => Span::ZERO,
+        }
     }
 
     /// Advances the setup of the test data by one phase: writes the keys, saves them once they have
@@ -264,10 +278,12 @@ impl TrialProbe<'_> {
     }
 
     /// Builds the result of the run from the samples and the final state of `world`.
-    fn result(mut self, world: &World) -> TrialRun {
+    fn result(mut self, world: &World) -> Outcome {
         let fault_at = self.phase_times.fault.get().unwrap_or(Time::ZERO);
         self.roles.update(world, fault_at);
-        let record = self.activity.borrow().service.to_record(world.now());
+        let JudgedService { record, recovery } = self.judged.take().unwrap_or_else(|| {
+            self.activity.borrow().judge_at_limit(self.plan, fault_at, world.now())
+        });
         let downtime = TrialDowntime::new(&record, fault_at);
 
         let mut nodes = Vec::new();
@@ -284,9 +300,11 @@ impl TrialProbe<'_> {
         }
 
         let last_fault = self.activity.borrow().last_fault;
-        TrialRun {
+        Outcome {
+            recovery,
             shards: self.shard_outcomes(world, &downtime, fault_at),
             lost_writes: super::write_rate::real_writes(self.plan, self.losses.len() as u64),
+            acknowledged_writes: self.acknowledged_writes,
             has_sampled_writes: self.first_write_gap.is_some_and(|gap| gap < last_fault),
             down,
             nodes,
@@ -321,7 +339,7 @@ impl TrialProbe<'_> {
             outcome.keys = key_counts[shard];
             outcome.replica_gap = self.resyncs.gap(shard);
 
-            if outcome.served
+            if outcome.is_served()
                 && let Some(remedy_after) = remedy_after
             {
                 let recovered_after = outcome.recovered_after();

@@ -10,7 +10,7 @@ use sim_scenario::plan::Plan;
 
 const PREFIX: &str = "trial:";
 /// The number of keys per shard. They are spread evenly from its first slot to its last.
-pub(crate) const KEYS_PER_SHARD: usize = 4;
+pub(super) const KEYS_PER_SHARD: usize = 4;
 
 /// What has become of the keys that a shard had before the fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -26,13 +26,13 @@ pub struct KeyCount {
 impl KeyCount {
     /// Returns the number of keys of which no copy is left.
     #[must_use]
-    pub(crate) fn lost(self) -> u32 {
+    pub fn lost(self) -> u32 {
         self.missing() - self.stranded
     }
 
     /// Returns the number of keys that clients cannot read.
     #[must_use]
-    pub(crate) fn missing(self) -> u32 {
+    pub fn missing(self) -> u32 {
         self.written - self.kept
     }
 }
@@ -45,7 +45,7 @@ pub fn key_in(slot: Slot) -> String {
 }
 
 /// Returns the slots in which a shard gets its keys. `slots` must not be empty.
-pub(crate) fn key_slots(slots: &SlotSet) -> [Slot; KEYS_PER_SHARD] {
+pub fn key_slots(slots: &SlotSet) -> [Slot; KEYS_PER_SHARD] {
     let slots: Vec<Slot> = slots.iter().collect();
     std::array::from_fn(|n| slots[n * (slots.len() - 1) / (KEYS_PER_SHARD - 1)])
 }
@@ -122,7 +122,7 @@ impl KeyInventory {
     }
 }
 
-pub(crate) fn running_nodes(world: &World) -> impl Iterator<Item = NodeNo> {
+pub fn running_nodes(world: &World) -> impl Iterator<Item = NodeNo> {
     (0..).map(NodeNo).take(world.node_count()).filter(|node| world.node(*node).is_some())
 }
 

@@ -2,8 +2,8 @@
 
 use rayon::prelude::*;
 
-use crate::trial::{self, ShardOutage, ShardOutcome, TrialRun};
-use sim_analysis::sweep::nearest_rank;
+use crate::sweep::nearest_rank;
+use crate::trial::{self, Client, Outcome, RunEnd, ShardOutage, ShardOutcome};
 use sim_core::{Seed, Span};
 use sim_engine::NodeNo;
 use sim_scenario::diagnostic::Diagnostic;
@@ -21,8 +21,8 @@ pub struct TrialRunner<'a> {
 
 /// The results of running one scenario with many seeds.
 #[derive(Debug, Clone)]
-pub struct Trial {
-    pub(crate) results: Vec<TrialRun>,
+pub struct Outcomes {
+    pub results: Vec<Outcome>,
 }
 
 /// A sorted sample with one value per run.
@@ -32,13 +32,13 @@ pub struct SortedSample<T>(Vec<T>);
 impl TrialRunner<'_> {
     /// Runs a plan with the seeds `0..runs`.
     #[must_use]
-    pub(crate) fn run(&self, plan: &Plan, runs: u32) -> Trial {
+    pub fn run(&self, plan: &Plan, runs: u32) -> Outcomes {
         self.run_seeds(plan, 0..runs)
     }
 
     /// Like [`run`](Self::run), but stops early if the cluster does not recover in any of the
     /// initial runs.
-    pub(crate) fn run_with_early_stop(&self, plan: &Plan, runs: u32) -> Trial {
+    pub fn run_with_early_stop(&self, plan: &Plan, runs: u32) -> Outcomes {
         let mut trial = self.run_seeds(plan, 0..runs.min(STUCK_RUNS_MAX));
         if trial.recovered_runs() > 0 {
             trial.results.extend(self.run_seeds(plan, STUCK_RUNS_MAX..runs).results);
@@ -46,12 +46,12 @@ impl TrialRunner<'_> {
         trial
     }
 
-    fn run_seeds(&self, plan: &Plan, seeds: std::ops::Range<u32>) -> Trial {
+    fn run_seeds(&self, plan: &Plan, seeds: std::ops::Range<u32>) -> Outcomes {
         let runs = seeds.into_par_iter().map(|seed| self.run_seed(plan, seed));
-        Trial { results: self.pool.install(|| runs.collect()) }
+        Outcomes { results: self.pool.install(|| runs.collect()) }
     }
 
-    fn run_seed(&self, plan: &Plan, seed: u32) -> TrialRun {
+    fn run_seed(&self, plan: &Plan, seed: u32) -> Outcome {
         let (run, _) = trial::run(plan, Seed(seed.into()));
         (self.on_run_done)();
         run
@@ -74,6 +74,10 @@ impl<T: Ord + Copy + Default> SortedSample<T> {
         nearest_rank(&self.0, percent).unwrap_or_default()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
     #[must_use]
     pub fn median(&self) -> T {
         self.percentile(50)
@@ -86,10 +90,10 @@ impl<T: Ord + Copy + Default> SortedSample<T> {
     }
 }
 
-impl Trial {
+impl Outcomes {
     /// Returns the result of each run, in the order of the seeds.
     #[must_use]
-    pub fn results(&self) -> &[TrialRun] {
+    pub fn results(&self) -> &[Outcome] {
         &self.results
     }
 
@@ -100,20 +104,26 @@ impl Trial {
     }
 
     /// Takes one measurement from each run.
-    fn sample<T: Ord + Copy>(&self, measure: impl Fn(&TrialRun) -> T) -> SortedSample<T> {
+    fn sample<T: Ord + Copy>(&self, measure: impl Fn(&Outcome) -> T) -> SortedSample<T> {
         self.results.iter().map(measure).collect()
     }
 
     /// Returns the number of runs.
     #[must_use]
-    pub(crate) fn runs(&self) -> usize {
+    pub fn runs(&self) -> usize {
         self.results.len()
     }
 
     /// Returns the number of runs that ended with all slots available.
     #[must_use]
-    pub(crate) fn recovered_runs(&self) -> usize {
+    pub fn recovered_runs(&self) -> usize {
         self.results.iter().filter(|run| run.has_recovered()).count()
+    }
+
+    /// Returns the number of runs that ran out of time.
+    #[must_use]
+    pub fn undecided_runs(&self) -> usize {
+        self.results.iter().filter(|run| run.recovery.end == RunEnd::OutOfTime).count()
     }
 
     /// Returns true if every run ended with all slots available.
@@ -128,15 +138,20 @@ impl Trial {
         self.results.iter().map(|run| run.lost_writes).collect()
     }
 
+    #[must_use]
+    pub fn acknowledged_writes(&self) -> SortedSample<u64> {
+        self.sample(|run| run.acknowledged_writes)
+    }
+
     /// Returns true if [`lost_writes`](Self::lost_writes) is only a lower bound.
-    pub(crate) fn undercounts_lost_writes(&self) -> bool {
+    pub fn undercounts_lost_writes(&self) -> bool {
         self.results.iter().any(|run| run.has_sampled_writes && run.lost_writes > 0)
     }
 
     /// Returns how long `shards` took to recover after the mitigation. Runs in which they did not
     /// recover are omitted.
     #[must_use]
-    pub(crate) fn mitigated_after(&self, shards: &[usize]) -> SortedSample<Span> {
+    pub fn mitigated_after(&self, shards: &[usize]) -> SortedSample<Span> {
         let per_run = self.results.iter().filter_map(|run| {
             let spans: Option<Vec<Span>> =
                 shards.iter().map(|&shard| run.shards[shard].mitigated_after).collect();
@@ -148,22 +163,30 @@ impl Trial {
     /// Returns true if all of `shards` were available at the end of every run.
     #[must_use]
     pub fn always_serves(&self, shards: &[usize]) -> bool {
-        shards.iter().all(|&shard| self.outcomes(shard).all(|outcome| outcome.served))
+        shards.iter().all(|&shard| self.outcomes(shard).all(ShardOutcome::is_served))
     }
 
-    /// Returns the longest outage among `shards` in each run. If a shard never recovers, its outage
-    /// is counted until the end of the run.
+    /// Returns the longest outage among `shards` in each run, on the majority side. If a shard never
+    /// recovers, its outage is counted until the end of the run.
     #[must_use]
     pub fn outage(&self, shards: &[usize]) -> SortedSample<Span> {
-        self.longest_outages(shards)
-            .map(|outage| outage.map_or(Span::ZERO, ShardOutage::length))
-            .collect()
+        self.outage_of(Client::MajoritySide, shards)
+    }
+
+    /// Like [`Self::outage`], for any kind of client.
+    #[must_use]
+    pub fn outage_of(&self, client: Client, shards: &[usize]) -> SortedSample<Span> {
+        self.sample(|run| {
+            let outages =
+                shards.iter().map(|&shard| run.shards[shard].availability(client).longest());
+            outages.max().unwrap_or_default()
+        })
     }
 
     /// Returns the time from the fault to the start of the longest outage among `shards`, for each run
     /// that has one.
     #[must_use]
-    pub(crate) fn outage_start(&self, shards: &[usize]) -> SortedSample<Span> {
+    pub fn outage_start(&self, shards: &[usize]) -> SortedSample<Span> {
         self.longest_outages(shards).flatten().map(|outage| outage.from).collect()
     }
 
@@ -179,13 +202,13 @@ impl Trial {
     /// Returns the longest outage among `shards` in each run.
     fn longest_outages(&self, shards: &[usize]) -> impl Iterator<Item = Option<ShardOutage>> {
         self.results.iter().map(move |run| {
-            let outages = shards.iter().flat_map(|&shard| &run.shards[shard].outages).copied();
+            let outages = shards.iter().flat_map(|&shard| run.shards[shard].outages()).copied();
             outages.max_by_key(|outage| outage.length())
         })
     }
 
     /// Returns a shard's outcome in each run.
-    pub(crate) fn outcomes(&self, shard: usize) -> impl Iterator<Item = &ShardOutcome> {
+    pub fn outcomes(&self, shard: usize) -> impl Iterator<Item = &ShardOutcome> {
         self.results.iter().map(move |run| &run.shards[shard])
     }
 
@@ -199,8 +222,8 @@ impl Trial {
     }
 
     /// Returns the number of runs with at least one failover.
-    pub(crate) fn runs_with_failover(&self) -> usize {
-        let is_replaced = |run: &&TrialRun| run.shards.iter().any(|shard| shard.promoted.is_some());
+    pub fn runs_with_failover(&self) -> usize {
+        let is_replaced = |run: &&Outcome| run.shards.iter().any(|shard| shard.promoted.is_some());
         self.results.iter().filter(is_replaced).count()
     }
 
@@ -211,33 +234,42 @@ impl Trial {
     }
 
     /// Returns true if every run started with all slots available.
-    pub(crate) fn started_healthy(&self) -> bool {
+    pub fn started_healthy(&self) -> bool {
         self.results.iter().all(|run| run.started_healthy)
     }
 
     /// Returns true if any run had an outage or lost data.
-    pub(crate) fn had_impact(&self) -> bool {
+    pub fn had_impact(&self) -> bool {
         let lost_writes = self.results.iter().any(|run| run.lost_writes > 0);
         let mut shards = self.results.iter().flat_map(|run| &run.shards);
-        lost_writes || shards.any(|shard| !shard.outages.is_empty() || shard.keys.missing() > 0)
+        lost_writes
+            || shards.any(|shard| {
+                !shard.outages().is_empty()
+                    || !shard.staying.outages.is_empty()
+                    || shard.keys.missing() > 0
+            })
     }
 
-    /// Returns the run to explain: the first that did not recover, else the first that lost keys,
-    /// else the first.
-    pub(crate) fn representative_run(&self) -> Option<&TrialRun> {
-        let loses_keys = |run: &&TrialRun| run.shards.iter().any(|shard| shard.lost_keys() > 0);
-        let stuck = self.results.iter().find(|run| !run.has_recovered());
-        stuck.or_else(|| self.results.iter().find(loses_keys)).or(self.results.first())
+    /// Returns the run to explain: the first that is stuck, else the first that is undecided, else the
+    /// first that lost keys, else the first.
+    #[must_use]
+    pub fn representative_run(&self) -> Option<&Outcome> {
+        let first_ending = |end| self.results.iter().find(|run| run.recovery.end == end);
+        let loses_keys = |run: &&Outcome| run.shards.iter().any(|shard| shard.lost_keys() > 0);
+        first_ending(RunEnd::Stuck)
+            .or_else(|| first_ending(RunEnd::OutOfTime))
+            .or_else(|| self.results.iter().find(loses_keys))
+            .or(self.results.first())
     }
 
-    /// Returns the nodes that are down at the end of the witness run.
-    pub(crate) fn down_nodes(&self) -> &[NodeNo] {
+    /// Returns the nodes that are down at the end of the representative run.
+    pub fn down_nodes(&self) -> &[NodeNo] {
         self.representative_run().map_or(&[], |run| &run.down)
     }
 
     /// Returns the share of each run's keys of `shards` that are gone, in per cent.
     #[must_use]
-    pub(crate) fn lost_share(&self, shards: &[usize]) -> SortedSample<u64> {
+    pub fn lost_share(&self, shards: &[usize]) -> SortedSample<u64> {
         self.sample(|run| {
             let mut lost = 0_u64;
             let mut written = 0_u64;
@@ -262,36 +294,29 @@ impl Trial {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trial::KeyCount;
+    use crate::trial::{Availability, KeyCount, Recovery};
 
     /// Returns a trial of a single shard, with one run for each outcome.
-    fn trial_of(outcomes: impl IntoIterator<Item = ShardOutcome>) -> Trial {
-        let runs = outcomes.into_iter().map(|outcome| TrialRun {
-            shards: vec![outcome],
-            lost_writes: 0,
-            has_sampled_writes: false,
-            down: Vec::new(),
-            nodes: Vec::new(),
-            down_periods: Vec::new(),
-            heals: Vec::new(),
-            pods: Vec::new(),
-            started_healthy: true,
-            partitions_clients: false,
-            failure: None,
-            differences: Vec::new(),
+    fn trial_of(outcomes: impl IntoIterator<Item = ShardOutcome>) -> Outcomes {
+        let runs = outcomes.into_iter().map(|outcome| {
+            let end = if outcome.is_served() { RunEnd::Recovered } else { RunEnd::Stuck };
+            let recovery = Recovery { end, ..Recovery::default() };
+            Outcome { shards: vec![outcome], recovery, ..Outcome::default() }
         });
-        Trial { results: runs.collect() }
+        Outcomes { results: runs.collect() }
     }
 
     fn served() -> ShardOutcome {
-        ShardOutcome { served: true, ..ShardOutcome::default() }
+        let majority = Availability { outages: Vec::new(), is_served: true };
+        ShardOutcome { majority, ..ShardOutcome::default() }
     }
 
     #[test]
     fn the_longest_outage_need_not_be_the_last() {
         let outages = [(2, 9), (20, 21)]
             .map(|(from, to)| ShardOutage { from: Span::secs(from), to: Span::secs(to) });
-        let trial = trial_of([ShardOutcome { outages: outages.to_vec(), ..served() }]);
+        let majority = Availability { outages: outages.to_vec(), is_served: true };
+        let trial = trial_of([ShardOutcome { majority, ..served() }]);
         assert_eq!(trial.outage(&[0]).worst(), Span::secs(7));
         assert_eq!(trial.outage_start(&[0]).worst(), Span::secs(2));
         assert_eq!(trial.recovered_after(&[0]).worst(), Span::secs(21));
@@ -302,7 +327,7 @@ mod tests {
         let keys = KeyCount { written: 3, kept: 1, stranded: 1 };
         let trial = trial_of([
             ShardOutcome { keys, ..served() },
-            ShardOutcome { keys, served: false, ..served() },
+            ShardOutcome { keys, ..ShardOutcome::default() },
         ]);
         assert_eq!(trial.lost_share(&[0]), SortedSample(vec![34, 67]));
     }
