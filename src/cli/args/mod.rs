@@ -33,8 +33,8 @@ pub(super) use scenario::{
     TimelineFormat, WatchArgs, WhyArgs, WhyFormat, version_key,
 };
 pub(super) use seeds::{
-    ComparisonStage, ExhaustiveArgs, FuzzAction, FuzzArgs, FuzzFormat, MergeArgs, ReportArgs,
-    SearchArgs, ShrinkArgs, SurvivalKind, SweepArgs, SweepFormat, single_seed_note,
+    ComparisonStage, ExhaustiveArgs, FailLevel, FuzzAction, FuzzArgs, FuzzFormat, MergeArgs,
+    ReportArgs, SearchArgs, ShrinkArgs, SurvivalKind, SweepArgs, SweepFormat, single_seed_note,
 };
 pub(super) use tradeoff::{TradeoffArgs, TradeoffFormat};
 

@@ -155,8 +155,8 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_enum, default_value_t = FuzzFormat::Text, conflicts_with_all = ["show", "with_each"], help_heading = RESULTS)]
     pub(in crate::cli) format: FuzzFormat,
 
-    /// The results that make the command fail [default: new; with `--survive`, promises and also the
-    /// script's own harm and failed restarts].
+    /// The results that make the command fail [default: for a scenario, promises, and with `--survive` also
+    /// the script's own harm and failed restarts; otherwise, and with a real server or a defect, new].
     #[arg(long, value_enum, value_name = "LEVEL", conflicts_with_all = ["show", "with_each", "baseline"], help_heading = RESULTS)]
     pub(in crate::cli) fail_on: Option<FailLevel>,
 
@@ -363,8 +363,8 @@ pub(in crate::cli) struct MergeArgs {
     #[arg(long, value_enum, default_value_t = FuzzFormat::Text)]
     pub(in crate::cli) format: FuzzFormat,
 
-    /// The results that make the command fail [default: new; with `--survive`, promises and also the
-    /// script's own harm and failed restarts].
+    /// The results that make the command fail [default: for a scenario, promises, and with `--survive` also
+    /// the script's own harm and failed restarts; otherwise, and with a real server or a defect, new].
     #[arg(long, value_enum, value_name = "LEVEL")]
     pub(in crate::cli) fail_on: Option<FailLevel>,
 

@@ -21,7 +21,9 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::cli::args::{FuzzAction, FuzzArgs, FuzzFormat, MergeArgs, SearchArgs, ShrinkArgs};
+use crate::cli::args::{
+    FailLevel, FuzzAction, FuzzArgs, FuzzFormat, MergeArgs, SearchArgs, ShrinkArgs,
+};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::junit::JunitReport;
 use crate::cli::fuzz::printer::ResultPrinter;
@@ -98,7 +100,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     let replay_servers = signals.abort_during(NOT_STARTED, || real::servers(args))?;
     let shard = shard::parse(args.shard.as_deref(), env_var)?;
     let limits = limits(args, &campaign)?;
-    check_has_promises(&campaign, fail_on(args.fail_on, &campaign))?;
+    check_has_promises(&campaign, args.fail_on)?;
     let junit = args.junit.as_deref().map(JunitReport::at).transpose()?;
 
     let mut run = open_campaign(args, campaign, server, shard, &limits, err)?;
@@ -166,12 +168,8 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     Ok(status)
 }
 
-fn fail_on(given: Option<impl Into<FailOn>>, campaign: &Campaign) -> FailOn {
-    match given {
-        Some(level) => level.into(),
-        None if campaign.profile.is_survival() => FailOn::Harm,
-        None => FailOn::New,
-    }
+fn fail_on(given: Option<FailLevel>, run: &CampaignRun) -> FailOn {
+    given.map_or_else(|| run.campaign.default_fail_on(run.state.server.is_some()), FailOn::from)
 }
 
 /// Decides which results are printed before the end, and whether the first one ends the search.
@@ -191,8 +189,9 @@ fn choose_early_output(run: &mut CampaignRun, args: &SearchArgs, limits: &Limits
 }
 
 /// Refuses a gate that no generated test case could fail.
-fn check_has_promises(campaign: &Campaign, fail_on: FailOn) -> CliResult<()> {
-    if fail_on.counts_invariants() || campaign.base.as_ref().is_some_and(BaseScenario::has_promises)
+fn check_has_promises(campaign: &Campaign, level: Option<FailLevel>) -> CliResult<()> {
+    if level != Some(FailLevel::Promises)
+        || campaign.base.as_ref().is_some_and(BaseScenario::has_promises)
     {
         return Ok(());
     }
@@ -273,13 +272,7 @@ fn open_campaign(
     };
     let is_detailed = args.full || args.format == FuzzFormat::Json || dir.is_some();
     let run = CampaignRun::new(campaign, state, jobs::pool(&args.jobs)?);
-    Ok(CampaignRun {
-        server,
-        dir,
-        is_detailed,
-        fail_on: fail_on(args.fail_on, &run.campaign),
-        ..run
-    })
+    Ok(CampaignRun { server, dir, is_detailed, fail_on: fail_on(args.fail_on, &run), ..run })
 }
 
 /// Runs `--with-each`, which measures the effect of toggling each version rule.
@@ -476,7 +469,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
 /// Loads the shards as one campaign.
 fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
     let (campaign, mut state) = directory::merge_shards(&args.from)?;
-    check_has_promises(&campaign, fail_on(args.fail_on, &campaign))?;
+    check_has_promises(&campaign, args.fail_on)?;
 
     let server = on_server::probe(args.on_server.as_ref())?;
     let record = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
@@ -485,7 +478,7 @@ fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
 
     let run = CampaignRun::new(campaign, state, jobs::pool(&args.jobs)?);
     let is_detailed = args.full || args.format == FuzzFormat::Json || args.out.is_some();
-    Ok(CampaignRun { server, is_detailed, fail_on: fail_on(args.fail_on, &run.campaign), ..run })
+    Ok(CampaignRun { server, is_detailed, fail_on: fail_on(args.fail_on, &run), ..run })
 }
 
 /// Returns the error for a merge in which some shards are missing or unfinished.

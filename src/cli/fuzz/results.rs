@@ -17,7 +17,7 @@ use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, TEXT_REPORT};
 use sim_fuzz::driver::{CampaignRun, CampaignState, KeptFile, STORED_RESULTS_NOTE};
 use sim_fuzz::report::verdict::describe_random_search;
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReportContext, exhaustive, page};
-use sim_fuzz::{Campaign, CampaignStatus, FailOn, Finding};
+use sim_fuzz::{Campaign, CampaignStatus, Finding};
 use sim_scenario::durations::human_readable;
 
 const REPORT_FILES: OutputKind = OutputKind {
@@ -37,7 +37,7 @@ pub(super) fn publish(
 ) -> CliResult<CampaignStatus> {
     let CampaignRun { campaign, state, promise_report, replays, .. } = run;
     let mut verdict = state.verdict(campaign, run.fail_on);
-    verdict.has_stopped_early = run.has_stopped_early();
+    verdict.skips_other_failures = run.has_stopped_early() || !run.analyses_all_failures();
     let mut context = ReportContext {
         replay: printer.replay.clone(),
         alternatives: run.dir.as_ref().map(alternatives).unwrap_or_default(),
@@ -218,7 +218,7 @@ fn stored_page(
     let html = page::render(&CampaignReport {
         stats: &state.stats,
         findings: &findings,
-        verdict: state.verdict(campaign, super::fail_on(None::<FailOn>, campaign)),
+        verdict: state.verdict(campaign, campaign.default_fail_on(state.server.is_some())),
         context: &ReportContext { replay, ..context(campaign, &state) },
         replays: &replays,
         searched: Some(campaign),

@@ -266,3 +266,34 @@ fn a_replica_that_may_not_fail_over_is_explained_and_remedied() {
         ],
     );
 }
+
+/// After a short heal, a replaced master of this test case accepts writes again, as a real one does.
+#[test]
+#[ignore = "slow"]
+fn a_cluster_without_promises_fails_for_a_new_finding_only_on_request() {
+    let cluster = "cluster = { masters = 3, replicas-per-master = 1, formed = true }
+        config.cluster-node-timeout = 5000";
+    let project = Project::with(&[("a.toml", cluster)]);
+    let search =
+        |args| project.sim(&format!("fuzz a.toml --profile partitions --seeds 111..111 {args}"));
+
+    let plain = search("");
+    plain.assert(0, &["lost writes", "\nDetails: add --full"]).assert_lacks("finding");
+    assert!(plain.stdout.starts_with("1 partition schedule on"), "{}", plain.stdout);
+    search("--fail-on new").assert(1, &["FAILED: 1 new finding"]);
+    search("--full").assert(0, &["1 new"]);
+    search("--format json").assert(0, &[r#""new":true"#, r#""verdict":"passed""#]);
+    search("--out dir").assert(0, &["1 new"]);
+    project.sim("fuzz merge dir").assert(0, &[]);
+    project.sim("fuzz merge dir --fail-on new").assert(1, &["FAILED: 1 new finding"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_planted_defect_fails_the_search_of_a_scenario() {
+    let args = "fuzz a.toml --profile partitions --seeds 0..5";
+    project(&[]).sim(args).assert(0, &[]);
+    project(&[])
+        .sim(&format!("{args} --set cluster.defects=['pfail-is-fail']"))
+        .assert(1, &["new finding"]);
+}

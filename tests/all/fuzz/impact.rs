@@ -70,7 +70,7 @@ fn each_example_replays_and_fails_its_promise() {
     let screen = project.sim(&format!("{search} --seeds 0..59")).assert(0, &[]).stdout.clone();
     assert!(screen.starts_with("60 partition schedules on 3 masters and 3 replicas"), "{screen}");
     assert!(screen.lines().count() <= 30 && !screen.contains("PASSED"), "{screen}");
-    assert!(screen.lines().last().unwrap().contains("0 new"), "{screen}");
+    assert_eq!(screen.lines().last(), Some("Details: add --full or --out DIR"));
 
     let impact = impact(&project, "--profile partitions --seeds 0..59 --out all");
     assert_eq!(impact["lost_writes"]["example"]["remedy"], "`WAIT 1` after each write");

@@ -6,8 +6,9 @@ use crate::campaign::script::ScriptResult;
 use crate::campaign::stats::{CampaignStats, PromiseCount};
 use crate::campaign::{Campaign, Finding};
 use crate::faults::kind::FaultKind;
+use crate::trial;
 use crate::trial::signature::Signature;
-use sim_core::Span;
+use sim_core::{Defects, Span};
 use sim_engine::InvariantKind;
 
 /// The results that make a campaign fail. Each level includes the one before it.
@@ -27,6 +28,24 @@ impl FailOn {
     #[must_use]
     pub fn counts_invariants(self) -> bool {
         matches!(self, FailOn::New | FailOn::Any)
+    }
+}
+
+impl Campaign {
+    /// Returns the level for a user who has chosen none. A weakness of Redis is no fault of the user's
+    /// cluster, but finding one is the purpose of a search on a real server or with a defect.
+    #[must_use]
+    pub fn default_fail_on(&self, is_on_server: bool) -> FailOn {
+        let Some(base) = &self.base else { return FailOn::New };
+        let has_defect = || {
+            let mut nodes = trial::load_nodes(base.file()).into_iter().flat_map(|plan| plan.nodes);
+            !self.profile.defects.is_empty()
+                || nodes.any(|node| node.config.defects != Defects::default())
+        };
+        if !self.profile.is_survival() && (is_on_server || has_defect()) {
+            return FailOn::New;
+        }
+        FailOn::Harm
     }
 }
 
@@ -94,8 +113,8 @@ pub struct CampaignVerdict {
     pub(crate) fail_on: FailOn,
     /// Whether some of the planned test cases have no result.
     pub has_missing_cases: bool,
-    /// Whether the search has ended at its first counterexample.
-    pub has_stopped_early: bool,
+    /// Whether the search has left out the failures that break no promise.
+    pub skips_other_failures: bool,
     /// The violations all of whose samples belong to another version or do not reproduce.
     pub(crate) dismissed_violations: Vec<Signature>,
     /// `None` if the scenario's script was not run as written.
@@ -173,11 +192,6 @@ impl CampaignVerdict {
         }
     }
 
-    /// Returns true if the search does not shrink the failures that break no promise.
-    pub(crate) fn skips_other_failures(&self) -> bool {
-        self.has_stopped_early || !self.fail_on.counts_invariants()
-    }
-
     /// Returns true if the script's own harm and a failed restart fail the search.
     #[must_use]
     pub fn fails_on_harm(&self) -> bool {
@@ -220,8 +234,8 @@ impl CampaignVerdict {
         if let Some(kind) = self.missing_fault {
             return CampaignStatus::UntestedFault(kind);
         }
-        let has_no_promise = !self.fail_on.counts_invariants()
-            && !self.promises.iter().any(PromiseResult::is_fuzzed);
+        let needs_promise = self.fail_on == FailOn::Promises || self.fails_on_harm();
+        let has_no_promise = needs_promise && !self.promises.iter().any(PromiseResult::is_fuzzed);
         if has_no_promise || self.promises.iter().any(PromiseResult::is_untested) {
             return CampaignStatus::UntestedPromise;
         }

@@ -120,7 +120,6 @@ pub struct CampaignRun {
     /// Whether a broken promise gets an early counterexample and a remedy.
     pub reports_promises: bool,
     pub promise_report: PromiseReport,
-    /// Unless it counts invariants, only the failures that break a promise are shrunk.
     pub fail_on: FailOn,
     /// Whether findings go to the observer while the search continues.
     pub reports_early: bool,
@@ -213,6 +212,17 @@ impl CampaignRun {
     #[must_use]
     pub fn has_stopped_early(&self) -> bool {
         self.stops_at_counterexample && self.promise_report.counterexample.is_some()
+    }
+
+    /// Returns true if the failures that break no promise are shrunk and classified too. That can take
+    /// longer than the search, so it is done only if the verdict or the output needs them.
+    #[must_use]
+    pub fn analyses_all_failures(&self) -> bool {
+        match self.fail_on {
+            FailOn::Promises => false,
+            FailOn::Harm => self.is_detailed && !self.campaign.profile.is_survival(),
+            FailOn::New | FailOn::Any => true,
+        }
     }
 
     /// Extends the campaign to the seed `last_seed`, and leaves out the final analysis.

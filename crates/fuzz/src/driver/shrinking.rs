@@ -88,7 +88,7 @@ impl CampaignRun {
         None
     }
 
-    /// Reports the findings that break a promise or are new. Without a scenario, it also
+    /// Reports the findings that break a promise, or fail the search as new. Without a scenario, it also
     /// reports those that are worse than all so far.
     pub(super) fn report_early(
         &mut self,
@@ -104,7 +104,8 @@ impl CampaignRun {
             let is_worst = self.campaign.base.is_none()
                 && finding.harms_clients()
                 && self.reported_findings.iter().all(|earlier| earlier.harm() < finding.harm());
-            if !is_repeat && (breaks_promise || finding.cause.is_new() || is_worst) {
+            let is_new = finding.cause.is_new() && self.fail_on.counts_invariants();
+            if !is_repeat && (breaks_promise || is_new || is_worst) {
                 observer
                     .on_finding(finding, breaks_promise, &self.replays)
                     .map_err(CampaignError::Output)?;
@@ -182,9 +183,9 @@ impl CampaignRun {
         }
         self.state.begin_shrinking();
 
+        let only_promises = scope == FailureScope::Promises || !self.analyses_all_failures();
         let campaign = &self.campaign;
         let CampaignState { stats, shrink_cache, .. } = &mut self.state;
-        let only_promises = scope == FailureScope::Promises || !self.fail_on.counts_invariants();
         let is_wanted = |(signature, seed): &FailingCase| {
             let is_first = stats.violations[signature].first_seed == Some(*seed);
             (is_first || scope != FailureScope::First)

@@ -128,5 +128,8 @@ pub(super) fn summary_lines(report: &CampaignReport<'_>) -> Vec<String> {
         Some(_) => "report.txt in --out".to_owned(),
         None => "add --full or --out DIR".to_owned(),
     };
+    if report.findings.is_empty() && report.verdict.skips_other_failures {
+        return wrap_and_split_words(&format!("Details: {details}"));
+    }
     wrap_and_split_words(&format!("{}. Details: {details}", summary(report)))
 }

@@ -193,7 +193,7 @@ fn summary(report: &CampaignReport<'_>) -> String {
 
     let left = stats.violations.keys().filter(|signature| !report.is_analysed(signature)).count();
     if left > 0 {
-        let state = if report.verdict.skips_other_failures() { "skipped" } else { "not shrunk" };
+        let state = if report.verdict.skips_other_failures { "skipped" } else { "not shrunk" };
         line += &format!("; {} {state}", plural(left, "violation"));
     }
     line

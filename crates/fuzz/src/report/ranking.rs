@@ -55,7 +55,7 @@ pub(super) fn ranked_results<'a>(report: &CampaignReport<'a>) -> Vec<RankedResul
         .collect();
     for (signature, cases) in &report.stats.violations {
         if !report.is_analysed(signature) {
-            let is_skipped = report.verdict.skips_other_failures();
+            let is_skipped = report.verdict.skips_other_failures;
             let result = RankedResult::not_shrunk(signature, cases, promise_violations);
             results.extend(result.map(|result| RankedResult { is_skipped, ..result }));
         }
