@@ -52,6 +52,43 @@ fn write_may_be_lost_when_all_its_copies_die() {
     }
 }
 
+/// 7001 refuses clients only because the shard of 7004 is gone. The data of its replica is too old.
+#[test]
+#[ignore = "slow"]
+fn a_master_that_a_majority_reaches_need_not_be_replaced() {
+    let violations = |cut: &str| {
+        let steps = ["kill 7004 7009", "cut 7001 <-> 7006", "wait 100s", cut, "wait 30s"];
+        let text = three_shards(1, "", &steps).replace("masters = 3", "masters = 5");
+        ids(&check_invariants(&text), Invariant::Availability)
+    };
+    assert_eq!(violations("cut 7000 <-> 7001"), [""; 0]);
+    assert_eq!(violations("isolate 7001"), ["master-not-replaced"]);
+}
+
+/// 7004 keeps its copy of the data of 7002, but returns with its former master, whose slots it takes.
+#[test]
+#[ignore = "slow"]
+fn the_master_of_other_slots_need_not_replace_a_lost_one() {
+    let report = check_invariants(
+        "seed = 925315
+        cluster = { masters = 3, replicas-per-master = 1, formed = true, start = 'cold', version = 'valkey-9.1' }
+        config = { cluster-node-timeout = 2000, appendonly = true, repl-diskless-sync-delay = 0 }
+        network.latency = '1ms..5ms'
+        script.strict = false
+        script.steps = [
+            'after 2s redis-cli -p 7004 cluster replicate {7002.id}',
+            'after 4s power-off 7004 before save for 8s',
+            'after 6s kill 7005 for 1s',
+            'after 6s lose disk 7005',
+            'after 9s partition 7002 | rest',
+            'after 11s redis-cli -p 7004 cluster failover takeover',
+            'wait 60s',
+        ]",
+    );
+    assert!(report.harm().is_down && report.exemptions().any(|it| it == Exemption::NoCopy));
+    assert_eq!(ids(&report, Invariant::Availability), [""; 0]);
+}
+
 #[test]
 fn availability_applies_despite_permanent_faults_elsewhere() {
     let steps = ["partition 7005 | rest", "kill 7000", "wait 30s"];

@@ -6,7 +6,7 @@ use crate::invariants::properties::{handover_bound, recovery_bound};
 use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::view::NodeView;
-use sim_core::{NodeIx, OwnedRun, Owners, SLOTS, Slot, Time};
+use sim_core::{NodeIx, OwnedRun, Owners, SLOTS, Slot, Time, majority};
 
 /// Checks that a core with a quorum has a master for every slot, and that its members are up.
 ///
@@ -16,15 +16,19 @@ pub(super) fn check(core: &HealthyCore<'_>, deadline: Time, report: &mut Report)
         return;
     }
 
-    let mut is_covered = true;
-    for run in core.owners.runs() {
-        if !has_working_master(core, run) {
-            is_covered = false;
-            report_lost_owner(core, run, deadline, report);
-        }
+    let mut unserved =
+        Vec::from_iter(core.owners.runs().iter().filter(|run| !has_working_master(core, run)));
+    let gaps = Vec::from_iter(gaps(&core.owners));
+    let is_covered = unserved.is_empty() && gaps.is_empty();
+
+    // Other slots that are down are reason enough for such an owner to refuse its own (§6.6).
+    if !gaps.is_empty() || unserved.iter().any(|run| !awaits_coverage(core, run.owner)) {
+        unserved.retain(|run| !awaits_coverage(core, run.owner));
     }
-    for gap in gaps(&core.owners) {
-        is_covered = false;
+    for run in unserved {
+        report_lost_owner(core, run, deadline, report);
+    }
+    for gap in gaps {
         report_gap(core, gap, deadline, report);
     }
 
@@ -47,6 +51,25 @@ fn has_working_master(core: &HealthyCore<'_>, run: &OwnedRun<NodeIx>) -> bool {
     // The owner may have died before it announced its claim, leaving the old master in place.
     let mut claims = core.members().flat_map(|member| core.state.ownership.slots_of(member.id));
     claims.any(|&(first, last)| first <= run.first && run.last <= last)
+}
+
+/// Returns true for an owner outside the core that requires full coverage, and that reaches a majority
+/// of the masters, so that no quorum can replace it.
+fn awaits_coverage(core: &HealthyCore<'_>, owner: NodeIx) -> bool {
+    let state = core.state;
+    let healthy_node = |id| {
+        let node = state.view.named(id)?;
+        (state.view.node(node).is_responsive() && state.faults.is_healthy(node)).then_some(node)
+    };
+    let Some(node) = healthy_node(owner) else { return false };
+
+    let masters = core.masters.iter().filter_map(|&id| healthy_node(id));
+    let is_reached = |&peer: &NodeNo| {
+        peer == node
+            || (state.faults.is_connected(node, peer) && state.are_mutual_peers(node, peer))
+    };
+    state.view.node(node).settings().require_full_coverage
+        && masters.filter(is_reached).count() >= majority(core.masters.len())
 }
 
 /// Reports a slot range whose owner is lost and has not been replaced, unless it is exempt.
@@ -81,7 +104,10 @@ fn failover_candidate<'a>(core: &HealthyCore<'a>, master: NodeIx) -> Option<(Mem
     let ownership = &core.state.ownership;
     let shard = ownership.shard(master)?;
     let mut candidates = core.members().filter(|member| {
+        let leads_other_shard =
+            core.masters.contains(&member.id) && !ownership.is_same_shard(member.id, master);
         !member.view.settings().replica_no_failover
+            && !leads_other_shard
             && ownership.has_copy(member.node, shard, core.quiet_since)
     });
 
