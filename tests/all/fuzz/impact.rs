@@ -139,6 +139,28 @@ fn an_outage_that_ends_with_its_fault_does_not_linger() {
 
 #[test]
 #[ignore = "slow"]
+fn a_lost_disk_is_a_permanent_fault() {
+    let project = project("");
+    project.write("p.toml", "faults = ['lose-disk']");
+    let impact = impact(&project, "--profile p.toml --seeds 0..19");
+    assert!(impact["outage"]["endless"].as_u64() > Some(0), "{impact}");
+    assert_eq!(impact["lingering_outage"]["cases"], 0, "{impact}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_example_is_worse_than_the_worst_test_case() {
+    let project = project("");
+    for seed in 0..extended(6, 60) {
+        let impact = impact(&project, &format!("--seeds {seed}..{seed} --fail-on any"));
+        for (_, harm) in impact.as_object().unwrap().iter().filter(|(_, it)| it["endless"] == 0) {
+            assert!(harm["example"]["size"].as_u64() <= harm["worst"].as_u64(), "{seed}: {harm}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn the_verdict_on_a_promise_comes_before_the_counts() {
     let workload = "workload = [{ name = 'app', rate = 10, started = true }]\n";
     let search = "fuzz a.toml --seeds 0..19";

@@ -45,8 +45,8 @@ use sim_analysis::trace::{OutageRecorder, Trace};
 use sim_analysis::trial::Recovery;
 use sim_core::{Ids, Time, Timing};
 use sim_engine::{
-    Downtime, Invariant, NodeNo, Observer, RecordPayload, Report, Subscription, WorkloadSummary,
-    WorldRecord,
+    Downtime, Fault, Invariant, NodeNo, Observer, RecordPayload, Report, Subscription,
+    WorkloadSummary, WorldRecord,
 };
 use sim_node::Notice;
 use sim_runner::interpreter::ClusterView;
@@ -103,7 +103,7 @@ pub(crate) struct LoggedTrial {
     pub(crate) majority_downtime: Downtime,
     /// The judgement of such a run, if it ends during an outage or a master has dropped a replica.
     pub(crate) recovery: Recovery,
-    /// Whether a path is impaired at the end, or a node is down that was running after the setup.
+    /// Whether a path is impaired at the end, or a node has stopped for good or lost its ID since the setup.
     pub(crate) has_lasting_fault: bool,
     /// The time at which a fault last began or ended.
     pub(crate) last_fault_at: Time,
@@ -300,6 +300,8 @@ struct TrialObserver {
     has_dropped_replica: bool,
     /// The nodes that have exited and not started again.
     stopped_at: BTreeMap<NodeNo, Time>,
+    /// The last time at which a node lost its nodes.conf, which only an operator can repair.
+    identity_lost_at: Option<Time>,
     outages: Option<OutageRecorder>,
 }
 
@@ -344,7 +346,12 @@ impl Observer for TrialObserver {
         }
         self.last_record_at = record.at;
         match record.payload {
-            RecordPayload::Fault(_) => self.last_fault_at = record.at,
+            RecordPayload::Fault(fault) => {
+                self.last_fault_at = record.at;
+                if matches!(fault, Fault::LoseDisk(_) | Fault::LoseConfig(_)) {
+                    self.identity_lost_at = Some(record.at);
+                }
+            }
             RecordPayload::Notice { notice: Notice::OutputLimitExceeded { .. }, .. } => {
                 self.has_dropped_replica = true;
             }
@@ -400,8 +407,9 @@ fn build_logged_trial(
     promises: PromiseLog<'_>,
 ) -> LoggedTrial {
     let (majority_downtime, recovery) = observer.judge(plan, finished.world.now());
-    let TrialObserver { coverage, log, last_fault_at, stopped_at, .. } = observer;
-    let has_lasting_fault = stopped_at.values().any(|&at| Some(at) >= promises.setup_end)
+    let TrialObserver { coverage, log, last_fault_at, stopped_at, identity_lost_at, .. } = observer;
+    let mut losses = stopped_at.into_values().chain(identity_lost_at);
+    let has_lasting_fault = losses.any(|at| Some(at) >= promises.setup_end)
         || WorldView(&finished.world).paths().impaired().next().is_some();
     let report = finished.report.unwrap_or_default();
     let violations = report.violations().map(Signature::of).collect();

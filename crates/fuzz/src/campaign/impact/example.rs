@@ -112,8 +112,10 @@ impl Campaign {
         // An outage would otherwise shrink to the blink that any restart has.
         let timeout = self.base.as_ref()?.timeout();
         let least = if kind == ImpactKind::Outage { original.min(timeout.as_millis()) } else { 1 };
+        // An example must not be worse than the worst test case.
+        let sizes = least..=original;
         let is_accepted =
-            |plan: &Plan| kind.size_in(plan, setup_end).is_some_and(|size| size >= least);
+            |plan: &Plan| kind.size_in(plan, setup_end).is_some_and(|size| sizes.contains(&size));
         Some((shrink::shrink_faults(&file, timeout, &is_accepted), setup_end))
     }
 
