@@ -56,6 +56,7 @@ pub use crate::campaign::search::{first_finding, needs_defect};
 pub use crate::campaign::stats::{
     CampaignStats, DualMasterStats, FailingCases, PromiseCount, SurvivalCaseResult,
 };
+pub use crate::campaign::variants::{InvalidVariants, VariantResults, Variants};
 pub use crate::campaign::verdict::{CampaignStatus, CampaignVerdict, FailOn, PromiseResult};
 pub use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
 pub use crate::causes::catalogue::{CauseScenario, RootCause, RootCauseKind, UpstreamReport};

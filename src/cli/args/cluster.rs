@@ -20,7 +20,7 @@ Examples:
 Nothing is sent to your cluster.";
 
 /// The options of every command that reads an existing cluster.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 pub(in crate::cli) struct CaptureArgs {
     /// Assign hosts to a zone, for example `a=10.0.0.1,10.0.1.0/24` or `b=worker-2`.
     #[arg(long, value_name = "NAME=HOST,HOST")]

@@ -126,7 +126,7 @@ pub(super) enum CliCommand {
 }
 
 /// The `--jobs` option, shared by all commands that run simulations in parallel.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(super) struct JobsArgs {
     /// The number of parallel runs [default: the number of cores].
     #[arg(long, short, alias = "threads", value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]

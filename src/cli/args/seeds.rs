@@ -89,6 +89,7 @@ const REAL_SERVERS: &str = "Real servers";
 const FUZZ_EXAMPLES: &str = "\
 Examples:
   sim fuzz SCENARIO --survive             lose each node, host and zone
+  sim fuzz SCENARIO --vary KEY=A,B        which setting is safer
   sim fuzz --as valkey-9.1 --for 1m       all kinds of faults
   sim fuzz SCENARIO --exhaustive 1        every single partition of your cluster
   sim fuzz --on-server PROGRAM --for 1h   your own build instead of the model
@@ -117,7 +118,7 @@ pub(in crate::cli) enum FuzzAction {
     Report(ReportArgs),
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(in crate::cli) struct SearchArgs {
     /// A scenario that provides the cluster, settings and workloads, or the output of CLUSTER NODES.
     /// The fuzzer generates the faults, and also searches for schedules that fail one of the
@@ -135,6 +136,12 @@ pub(in crate::cli) struct SearchArgs {
     /// Override a setting of the scenario, for example `config.cluster-node-timeout=5000`.
     #[arg(long, value_name = "KEY=VALUE", requires = "scenario", help_heading = TEST_CASES)]
     pub(in crate::cli) set: Vec<String>,
+
+    /// Run the same schedules with each value of KEY, and compare the harm, for example
+    /// `config.cluster-node-timeout=15000,2000`.
+    #[arg(long, value_name = "KEY=A,B,C", requires = "scenario", help_heading = TEST_CASES)]
+    #[arg(conflicts_with_all = ["survive", "exhaustive", "on_server", "with_each", "time", "out", "shard", "full", "fail_on", "junit"])]
+    pub(in crate::cli) vary: Option<String>,
 
     /// The faults to generate: `incidents` (machines and the network), `partitions` (only the network),
     /// `default` (also an operator's commands), or a file (see `sim help fuzz-profiles`) [default:
@@ -220,7 +227,7 @@ pub(in crate::cli) struct SearchArgs {
 }
 
 // clap waives a required option that conflicts with a given one, so the group has the conflicts.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 #[group(conflicts_with_all = ["show", "shard", "exhaustive", "version", "without", "with_each"])]
 pub(in crate::cli) struct ComparisonArgs {
     /// Report the failures of `--on-server` that this other build, or `model`, does not have. Runs
@@ -284,7 +291,7 @@ impl std::str::FromStr for SurvivalKind {
     }
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(in crate::cli) struct ExhaustiveArgs {
     /// Kill, restart and cut off each node, host and zone in turn, instead of random faults.
     /// A procedure is checked as written, and with faults during and after it. `--survive=node,host`

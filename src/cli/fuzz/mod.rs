@@ -16,6 +16,7 @@ mod results;
 mod shard;
 mod show;
 mod status;
+mod vary;
 
 use std::io;
 use std::path::Path;
@@ -74,6 +75,9 @@ pub(super) fn run(args: &FuzzArgs, out: &mut dyn io::Write, err: &mut dyn io::Wr
 /// Runs `sim fuzz` without a subcommand.
 fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     ignored::warn_about_options(args);
+    if let Some(setting) = &args.vary {
+        return vary::run(args, setting, out);
+    }
     if let Some(id) = &args.show {
         return show::run(id, args, out, err);
     }
@@ -135,7 +139,10 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     if !run.campaign.has_failing_procedure() {
         let _ = writeln!(err, "{}", status::throughput(throughput, run.server.is_some()));
     }
-    let status = results::publish(&run, &findings, &mut printer, junit)?;
+    let remaining = run.state.remaining(limits.last_seed);
+    let is_cut_short = run.campaign.profile.exhaustive.is_some() && remaining > 0;
+    let accepts_missing_cases = unfinished.is_empty() && !is_cut_short;
+    let status = results::publish(&run, &findings, &mut printer, junit, accepts_missing_cases)?;
     out.flush()?;
 
     // Replay the findings on real servers, unless a signal has interrupted the search.
@@ -160,8 +167,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     let status = results::exit_status(status, &run)?;
     if status == ExitStatus::Success {
         on_server::check_completed(&run.state.stats)?;
-        let remaining = run.state.remaining(limits.last_seed);
-        if run.campaign.profile.exhaustive.is_some() && remaining > 0 {
+        if is_cut_short {
             return Err(status::time_limit_error(remaining, storage));
         }
     }
@@ -450,7 +456,8 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     run.show_counterexample(time_limit, &mut printer)?;
     let CampaignOutcome { findings, unfinished } =
         run.analyse(lacks_shards, time_limit, &mut printer)?;
-    let status = results::publish(&run, &findings, &mut printer, junit)?;
+    let accepts_missing_cases = false;
+    let status = results::publish(&run, &findings, &mut printer, junit, accepts_missing_cases)?;
     out.flush()?;
 
     if let Some(signal) = signals.release() {

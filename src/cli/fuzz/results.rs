@@ -15,6 +15,7 @@ use crate::cli::signal::Signals;
 use sim_core::Span;
 use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, TEXT_REPORT};
 use sim_fuzz::driver::{CampaignRun, CampaignState, KeptFile, STORED_RESULTS_NOTE};
+use sim_fuzz::report::ReplayCommand;
 use sim_fuzz::report::verdict::describe_random_search;
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReportContext, exhaustive, page};
 use sim_fuzz::{Campaign, CampaignStatus, Finding};
@@ -34,9 +35,11 @@ pub(super) fn publish(
     findings: &[Finding],
     printer: &mut ResultPrinter<'_>,
     junit: Option<JunitReport>,
+    accepts_missing_cases: bool,
 ) -> CliResult<CampaignStatus> {
     let CampaignRun { campaign, state, promise_report, replays, .. } = run;
     let mut verdict = state.verdict(campaign, run.fail_on);
+    verdict.accepts_missing_cases = accepts_missing_cases;
     verdict.skips_other_failures = run.has_stopped_early() || !run.analyses_all_failures();
     let mut context = ReportContext {
         replay: printer.replay.clone(),
@@ -70,7 +73,7 @@ pub(super) fn publish(
 
     let mut details = None;
     if let Some(dir) = &run.dir {
-        dir.write_report(HTML_REPORT, &page::render(&report))?;
+        dir.write_report(HTML_REPORT, &render_page(&report, state))?;
         let mut text = Vec::new();
         report.write_full(Some(&dir.findings_path()), &mut text)?;
         details = Some(dir.write_report(TEXT_REPORT, &String::from_utf8_lossy(&text))?);
@@ -84,6 +87,15 @@ pub(super) fn publish(
         junit.write(&report)?;
     }
     Ok(report.status())
+}
+
+/// Renders the page with commands for the campaign's directory, because a page is read anywhere.
+fn render_page(report: &CampaignReport<'_>, state: &CampaignState) -> String {
+    let fuzz_args = show::command_for_dir(Path::new(".")).fuzz_args;
+    let replay = ReplayCommand { fuzz_args, ..report.context.replay.clone() };
+    let context = ReportContext { replay, ..report.context.clone() };
+    let report = CampaignReport { context: &context, verdict: report.verdict.clone(), ..*report };
+    page::render(&report, state.seed_range().map(|(_, last)| last))
 }
 
 fn alternatives(dir: &CampaignDir) -> BTreeMap<PathBuf, PathBuf> {
@@ -145,7 +157,12 @@ pub(super) fn exit_status(status: CampaignStatus, run: &CampaignRun) -> CliResul
             hint: "run more seeds, or check that this fault applies to the cluster and its version".to_owned(),
             exit_code: INCOMPLETE_EXIT_CODE,
         }),
-        CampaignStatus::Incomplete | CampaignStatus::UnshrunkViolation | CampaignStatus::Passed => Ok(ExitStatus::Success),
+        CampaignStatus::UnshrunkViolation => Err(CliError::Partial {
+            message: "a violation that may be new has not been shrunk".to_owned(),
+            hint: "allow more time with `--for`".to_owned(),
+            exit_code: INCOMPLETE_EXIT_CODE,
+        }),
+        CampaignStatus::Incomplete | CampaignStatus::Passed => Ok(ExitStatus::Success),
     }
 }
 
@@ -184,7 +201,7 @@ pub(super) fn write_page(args: &ReportArgs, out: &mut dyn io::Write) -> CliResul
     let (output, html, gap) = super::run_to_end(&Signals::watch(), unfinished, || {
         let (campaign, state) = directory::merge_shards(std::slice::from_ref(&args.from))?;
         let output = OutputFile::at(&path, REPORT_FILES)?;
-        let (html, gap) = stored_page(&campaign, state, &args.from);
+        let (html, gap) = stored_page(&campaign, state);
         Ok((output, html, gap))
     })?;
 
@@ -207,26 +224,22 @@ pub(super) fn write_page(args: &ReportArgs, out: &mut dyn io::Write) -> CliResul
 }
 
 /// Renders the page of a stored campaign. Also returns the reason if it is incomplete.
-fn stored_page(
-    campaign: &Campaign,
-    mut state: CampaignState,
-    dir: &Path,
-) -> (String, Option<&'static str>) {
+fn stored_page(campaign: &Campaign, mut state: CampaignState) -> (String, Option<&'static str>) {
     let replays = ReplayCache::default();
     let (findings, has_shrunk_all) = state.stored_findings(&replays);
-    let replay = show::command_for_dir(dir);
-    let html = page::render(&CampaignReport {
+    let report = CampaignReport {
         stats: &state.stats,
         findings: &findings,
         verdict: state.verdict(campaign, campaign.default_fail_on(state.server.is_some())),
-        context: &ReportContext { replay, ..context(campaign, &state) },
+        context: &context(campaign, &state),
         replays: &replays,
         searched: Some(campaign),
         campaign: replayable_campaign(campaign, &state),
         counterexample: None,
         remedy: None,
         base_args: &[],
-    });
+    };
+    let html = render_page(&report, &state);
 
     if !has_shrunk_all {
         return (html, Some("some failures have not been shrunk"));

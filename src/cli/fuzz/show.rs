@@ -51,9 +51,9 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
         }
     }
 
-    if let Some((kind, seed)) = parse_example_id(id) {
+    if let Some((harm, seed)) = parse_example_id(id) {
         let ShownCampaign { campaign, .. } = ShownCampaign::load(args, None)?;
-        let file = jobs::pool(&args.jobs)?.install(|| campaign.example_scenario(kind, seed));
+        let file = jobs::pool(&args.jobs)?.install(|| campaign.example_scenario(harm, seed));
         return Ok(replay::text(&file.ok_or_else(|| unknown_id_error(id, args))?));
     }
 
@@ -263,7 +263,7 @@ pub(super) fn note_unsaved_input(args: &SearchArgs) {
     }
 }
 
-fn is_stream(path: &Path) -> bool {
+pub(super) fn is_stream(path: &Path) -> bool {
     input::is_stdin(path) || (path.exists() && !path.is_file())
 }
 

@@ -128,9 +128,9 @@ fn only_the_gate_fails_for_exposure() {
         0,
         &["EXPOSED for up to", "the cluster that it leaves survives", "`--survive=script`"],
     );
-    exposed
-        .sim("fuzz a.toml --profile partitions --seeds 0..3 --fail-on new")
-        .assert(0, &["fault met the script's operations"]);
+    exposed.write("p.toml", "base = 'partitions'\ntime-scales = ['1s']");
+    unwrapped(exposed.sim("fuzz a.toml --profile p.toml --seeds 0..3 --fail-on new"))
+        .assert(0, &["no fault met the script's operations"]);
 
     let safe = project(SAFE_ORDER, "redis-7.2");
     unwrapped(safe.sim("fuzz a.toml --survive=node,script --runs 1"))

@@ -107,7 +107,7 @@ fn the_verdict_says_when_each_promise_was_checked() {
         "expect cluster is ok",
         "expect always 7000 running",
     ]);
-    gate(&project, &format!("{ONE_CASE} 5T --junit out.xml")).assert(
+    gate(&project, &format!("{ONE_CASE} 5T --junit out.xml --full")).assert(
         1,
         &[
             "expect always cluster is ok: failed in 1; checked every 100ms, also during the faults",
@@ -175,7 +175,8 @@ fn a_finding_that_needs_a_defect_is_new_whatever_it_resembles() {
 #[ignore = "slow"]
 fn a_remedy_must_cover_every_counterexample() {
     // In the first test case, the power fails before the fsync. In the second, an empty replica takes over.
-    let profile = "dead-for-good = 0\npermanent-cuts = 0\n[weights]\nlose-disk = 0\nlose-config = 0\n\
+    let profile = "time-scales = ['3s']\ndead-for-good = 0\npermanent-cuts = 0\n\
+                   [weights]\nlose-disk = 0\nlose-config = 0\n\
                    tear-config = 0\nreuse-address = 0\nforget = 0\nremove-node = 0";
     let project = Project::with(&[("p.toml", profile)]);
     for seed in [433, 1415] {
@@ -273,13 +274,14 @@ fn a_replica_that_may_not_fail_over_is_explained_and_remedied() {
 fn a_cluster_without_promises_fails_for_a_new_finding_only_on_request() {
     let cluster = "cluster = { masters = 3, replicas-per-master = 1, formed = true }
         config.cluster-node-timeout = 5000";
-    let project = Project::with(&[("a.toml", cluster)]);
+    let profile = "base = 'partitions'\ntime-scales = ['5s']";
+    let project = Project::with(&[("a.toml", cluster), ("p.toml", profile)]);
     let search =
-        |args| project.sim(&format!("fuzz a.toml --profile partitions --seeds 111..111 {args}"));
+        |args| project.sim(&format!("fuzz a.toml --profile p.toml --seeds 111..111 {args}"));
 
     let plain = search("");
-    plain.assert(0, &["lost writes", "\nDetails: add --full"]).assert_lacks("finding");
-    assert!(plain.stdout.starts_with("1 partition schedule on"), "{}", plain.stdout);
+    plain.assert(0, &["lose writes", "add a promise. Details: add --full"]).assert_lacks("finding");
+    assert!(plain.stdout.starts_with("3 masters and"), "{}", plain.stdout);
     search("--fail-on new").assert(1, &["FAILED: 1 new finding"]);
     search("--full").assert(0, &["1 new"]);
     search("--format json").assert(0, &[r#""new":true"#, r#""verdict":"passed""#]);

@@ -19,7 +19,7 @@ fn campaign(profile: &str) -> Campaign {
 
 #[test]
 fn seeds_keep_their_test_cases_until_the_generator_is_raised() {
-    assert_eq!(GENERATOR_REVISION, 7, "store the new generator's test cases in plans.txt");
+    assert_eq!(GENERATOR_REVISION, 8, "store the new generator's test cases in plans.txt");
     let campaign = campaign("");
     let plan = |seed| replay::text(&campaign.generate_case(Seed(seed)));
     let plans: String = (0..=50).map(plan).collect();

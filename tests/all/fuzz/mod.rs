@@ -32,7 +32,9 @@ mod shrinking;
 pub mod single_faults;
 mod stored;
 mod survive;
+mod thresholds;
 mod user_files;
+mod variants;
 
 use std::collections::BTreeSet;
 

@@ -251,8 +251,11 @@ fn broken_promise_is_a_finding_with_exit_code_1() {
                     name = 'shop'\nclients = 2\nrate = 10\nkeys = 50\nwait = 1\nstarted = true";
     let base =
         scenario(settings, &["wait 1s", "stop workload shop", "expect workload shop lost = 0"]);
-    let (code, text) =
-        fuzz("promise", &[("a.toml", &base)], "a.toml --profile default --seeds 7300003..7300003");
+    let (code, text) = fuzz(
+        "promise",
+        &[("a.toml", &base), ("p.toml", "time-scales = ['2s']")],
+        "a.toml --profile p.toml --seeds 7300003..7300003",
+    );
     assert_eq!(code, 1, "{text}");
     let report = &text[text.find("FAILED: a promise is broken in 1 of 1").unwrap()..];
     assert!(report.contains("expect workload shop lost = 0"), "{text}");

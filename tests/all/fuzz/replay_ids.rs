@@ -35,7 +35,7 @@ fn the_ids_of_a_procedure_from_retired_generators_are_refused() {
 
 #[test]
 fn a_profile_of_a_retired_generator_opens_with_a_warning() {
-    const WARNING: &str = "which is retired; searches use generator 7";
+    const WARNING: &str = "which is retired; searches use generator 8";
 
     let project = Project::with(&[]);
     let with_generator = |generator: u32, arguments: &str| {
@@ -43,7 +43,7 @@ fn a_profile_of_a_retired_generator_opens_with_a_warning() {
         project.sim(&format!("fuzz --profile p.toml {arguments}"))
     };
     let current = project.sim("fuzz --show 5").stdout;
-    with_generator(7, "--show 5").assert(0, &[]).assert_lacks(WARNING);
+    with_generator(8, "--show 5").assert(0, &[]).assert_lacks(WARNING);
     assert_eq!(with_generator(3, "--show 5").assert(0, &[WARNING]).stdout, current);
     with_generator(1, "--show 5").assert(2, &["the profile is for generator 1, and", RELEASE]);
 

@@ -256,15 +256,17 @@ fn a_failed_promise_is_explained_by_its_lost_write() {
 fn reaching_the_time_limit_is_a_normal_end() {
     let project = Project::with(&[]);
     let finished = project.sim("fuzz --for 200ms --jobs 1 --out hunt");
-    std::assert_matches!(finished.code, Some(0 | 1 | 3), "{finished:?}");
+    std::assert_matches!(finished.code, Some(0 | 1 | 3 | 4), "{finished:?}");
+    let is_undecided = finished.code == Some(4);
+    assert_eq!(finished.stdout.contains("UNDECIDED"), is_undecided, "{finished:?}");
     // The search announces itself, and a slow machine also logs its progress.
     let messages = finished.stderr.lines().filter(|line| !line.starts_with("running "));
-    assert_eq!(messages.count(), 1, "{finished:?}");
-    assert_fits(&finished.assert_lacks("error").stdout);
+    assert_eq!(messages.count(), if is_undecided { 3 } else { 1 }, "{finished:?}");
+    assert_fits(&finished.stdout);
     assert!(project.has("hunt/report.txt") && project.has("hunt/report.html"));
 
     // A fast machine could inject every fault in 200 ms.
-    project.sim("fuzz --for 1us --out brief").assert(0, &[]);
+    project.sim("fuzz --for 1us --out brief").assert(0, &["PARTIAL: "]).assert_lacks("UNDECIDED");
     assert!(project.read("brief/report.txt").contains("faults never injected"));
 }
 

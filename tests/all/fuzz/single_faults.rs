@@ -138,7 +138,8 @@ fn a_lost_majority_is_not_blamed_on_a_bug() {
             .assert(1, &[reason, "1 not attributed to a bug"])
             .assert_lacks("Resembles");
     }
-    unwrapped(project.sim("fuzz a.toml --profile partitions"))
+    project.write("p.toml", "base = 'partitions'\ntime-scales = ['3s']");
+    unwrapped(project.sim("fuzz a.toml --profile p.toml"))
         .assert(1, &["7004 cannot replace 7001: it reaches only 0 of 3 masters"])
         .assert_lacks("Resembles");
 }

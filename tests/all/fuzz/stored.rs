@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use crate::common;
 use crate::support::process::sim_command;
-use crate::support::project::Project;
+use crate::support::project::{Project, unwrapped};
 
 const LABEL: &str = "stored results of an earlier version of sim";
 const SET_ASIDE: &str = "all test cases run again";
@@ -312,7 +312,7 @@ fn the_current_format_with_a_retired_generator_is_archived() {
     let search = format!("fuzz {NAME}/ground.toml --survive=zone --runs 1 --out {NAME} --for 1us");
     assert!(project.sim(&search).stderr.contains(SET_ASIDE));
     assert_eq!(project.read(&format!("{NAME}/earlier-checker/campaign.json")), before);
-    assert!(project.read(&format!("{NAME}/profile.toml")).contains("generator = 7"));
+    assert!(project.read(&format!("{NAME}/profile.toml")).contains("generator = 8"));
 
     // An interruption before the new state was saved leaves the old state beside the new profile.
     project.write(&format!("{NAME}/campaign.json"), &before);
@@ -335,7 +335,7 @@ fn a_resumed_shard_merges_with_a_new_one() {
     report(&root, "--seeds 0..3 --shard 0/2 --out old");
     let profile = root.join("old/profile.toml");
     let text = fs::read_to_string(&profile).unwrap();
-    fs::write(profile, text.replace("generator = 7", "generator = 3")).unwrap();
+    fs::write(profile, text.replace("generator = 8", "generator = 3")).unwrap();
 
     report(&root, "--seeds 0..3 --shard 0/2 --out old");
     assert!(!root.join("old/earlier-checker").exists(), "both generators have these test cases");
@@ -436,7 +436,7 @@ fn an_older_campaign_keeps_its_verdict() {
 
     project.sim("fuzz report format12-exposed").assert(0, &["is kept as"]);
     let page = project.read("format12-exposed/report.html");
-    assert!(page.contains(VERDICT) && page.contains(WINDOW), "{page}");
+    assert!(page.contains(VERDICT) && page.contains("--out . --show during-1-0"), "{page}");
     assert_eq!(project.read("format12-exposed/report.old.html"), original);
 }
 
@@ -493,10 +493,9 @@ fn every_test_case_in_a_report_is_shown_from_its_stored_text() {
 #[test]
 fn a_stored_search_of_a_cluster_keeps_its_counts_of_harm() {
     let project = project_with(&["format14"]);
-    let stored = project.read("format14/report.txt");
-    let table = Vec::from_iter(stored.lines().skip(3).take(4));
-    assert!(table[1].ends_with("median 76, worst 76"), "{stored}");
-    project.sim("fuzz merge format14").assert(1, &[LABEL, &table.join("\n")]);
+    assert!(project.read("format14/report.txt").contains("median 76, worst 76"));
+    unwrapped(project.sim("fuzz merge format14"))
+        .assert(1, &[LABEL, "lose writes 1 76 76", "have an outage 1 6.10 s 6.10 s"]);
 }
 
 #[test]

@@ -32,6 +32,10 @@ pub enum Change {
     /// `min-replicas-max-lag 2`. A healthy replica can have a lag of 1.
     MinReplicasMaxLag,
     NoReplicaMigration,
+    /// A replica takes over however old its data is.
+    NoValidityLimit,
+    /// A master buffers any amount of writes for a replica that is syncing.
+    NoReplicaBufferLimit,
     NodeTimeout(Span),
     AppendOnly {
         fsync_always: bool,
@@ -53,6 +57,8 @@ impl Change {
             Change::MinReplicas(count) => setting("min-replicas-to-write", &count),
             Change::MinReplicasMaxLag => setting("min-replicas-max-lag", &2),
             Change::NoReplicaMigration => setting("cluster-allow-replica-migration", &"no"),
+            Change::NoValidityLimit => setting("cluster-replica-validity-factor", &0),
+            Change::NoReplicaBufferLimit => setting("client-output-buffer-limit", &"replica 0 0 0"),
             Change::NodeTimeout(timeout) => setting("cluster-node-timeout", &timeout.as_millis()),
             Change::AppendOnly { fsync_always: false } => setting("appendonly", &"yes"),
             Change::AppendOnly { fsync_always: true } => {
@@ -118,6 +124,10 @@ impl Change {
             }),
             Change::MinReplicas(count) => {
                 configs.all(|config| config.min_replicas_to_write >= count)
+            }
+            // Without a size, no resync takes long enough to fill a buffer.
+            Change::NoReplicaBufferLimit => {
+                plan.nodes.iter().all(|node| node.data.ballast.bytes == 0)
             }
             Change::Placement(_) | Change::ReplicasPerMaster(_) => false,
             _ => configs.all(|config| {
@@ -238,6 +248,7 @@ fn single_changes(file: &ScenarioFile, timeout: Span, replicas: u32) -> Vec<Chan
     }
     changes.extend((1..=replicas + 1).map(Change::MinReplicas));
     changes.extend([Change::MinReplicasMaxLag, Change::NoReplicaMigration]);
+    changes.extend([Change::NoValidityLimit, Change::NoReplicaBufferLimit]);
 
     let halved = Span::millis(timeout.as_millis() / 2);
     let timeouts = [halved, timeout.times(2)].into_iter().filter(|&other| other >= TIMEOUT_MIN);

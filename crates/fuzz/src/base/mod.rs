@@ -71,6 +71,8 @@ pub struct BaseScenario {
     pub(crate) variants: Vec<Variant>,
     /// Whether `auto-wait` has added waits to the script. `file` has them as ordinary steps.
     pub(crate) has_automatic_waits: bool,
+    /// In a comparison of variants, the cluster for which their random schedules are generated.
+    pub(crate) shared_base: Option<Arc<BaseScenario>>,
 }
 
 /// Compares the files, from which the test cases are derived.

@@ -20,6 +20,7 @@ pub(crate) mod stats;
 mod survival;
 pub(crate) mod unknowns;
 mod upgrades;
+pub(crate) mod variants;
 pub(crate) mod verdict;
 
 use std::collections::BTreeMap;
@@ -49,6 +50,9 @@ use crate::trial::{self, LoggedTrial, PhaseProgress, TrialResult};
 use sim_core::Seed;
 use sim_scenario::ScenarioFile;
 use sim_scenario::diagnostic::Rejected;
+
+/// The violation of a replica that has no link to its master.
+const LINK_DOWN: &str = "replica-link-down";
 
 /// Generates and runs test cases, and shrinks the ones that fail.
 #[derive(Debug, Clone)]
@@ -261,6 +265,11 @@ impl Campaign {
             trial::run_case_with_log(&plan)
         };
         self.drop_violations_of_other_version(seed, &plan, &mut trial.result.violations);
+        // A replica that loops is counted as harm. Its cause is a setting, and not a bug.
+        if self.measures_impact() && !trial.recovery.resync_loops.is_empty() {
+            let violations = &mut trial.result.violations;
+            violations.retain(|it| it.id() != LINK_DOWN || self.is_promise_violation(it));
+        }
 
         let kinds = FaultKindSet::of_plan(&plan);
         let mut stats = self.case_stats(seed, kinds, &trial.result);

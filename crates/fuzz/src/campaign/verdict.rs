@@ -113,6 +113,8 @@ pub struct CampaignVerdict {
     pub(crate) fail_on: FailOn,
     /// Whether some of the planned test cases have no result.
     pub has_missing_cases: bool,
+    /// Whether the command succeeds nonetheless, as a shard or a random search with a time limit does.
+    pub accepts_missing_cases: bool,
     /// Whether the search has left out the failures that break no promise.
     pub skips_other_failures: bool,
     /// The violations all of whose samples belong to another version or do not reproduce.

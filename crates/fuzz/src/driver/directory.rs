@@ -410,6 +410,7 @@ fn read_profile(path: &Path) -> CampaignResult<Profile> {
 /// Combines the parsed state file with the settings in `path`.
 fn restore(path: &Path, stored: CampaignFile) -> CampaignResult<(Campaign, CampaignState)> {
     let mut campaign = read_settings(path)?;
+    migrate::restore_time_scale(&mut campaign);
     let bounds = stored.exhaustive.clone();
     let retired_cases = RetiredCases::of_stored(&campaign, bounds.as_ref(), stored.format_version);
     campaign.profile.generator_revision = migrate::equivalent_generator(&campaign, bounds.as_ref());

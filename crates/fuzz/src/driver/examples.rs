@@ -1,22 +1,21 @@
-//! Finds a shrunk example of each kind of harm that a search of the user's cluster has counted.
+//! Completes the counts of a search of the user's cluster with thresholds, examples and remedies.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use rayon::prelude::*;
 
-use crate::campaign::impact::{ImpactExample, UnexplainedExample};
+use crate::campaign::impact::{ImpactExample, ImpactStats, Thresholds, UnexplainedExample};
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{CampaignRun, UnfinishedWork};
 use crate::report::{lingering_outage_cause, loss_cause, outage_cause};
+use crate::trial::PhaseProgress;
 use crate::trial::active_case::with_active_case;
 use crate::trial::impact::{ENDLESS, ImpactKind};
-use crate::trial::{self, PhaseProgress};
 use sim_core::{Seed, Span};
-use sim_runner::cancellation::CancellationToken;
 
 impl CampaignRun {
-    /// Adds the missing examples. Returns unfinished work only if the campaign was cancelled.
+    /// Adds the missing thresholds and examples. Returns unfinished work only if the campaign was cancelled.
     pub(super) fn find_examples(
         &mut self,
         lacks_shards: bool,
@@ -28,56 +27,63 @@ impl CampaignRun {
         if is_replaced || lacks_shards || self.state.has_outdated_results() {
             return None;
         }
-        let missing = self.state.stats.impact.as_ref()?.missing_examples();
+        let impact = self.state.stats.impact.as_ref()?;
+        let mut missing = if self.is_detailed { impact.kinds() } else { impact.leading_kinds() };
+        missing.retain(|kind| impact.needs_example(kind));
+        let threshold_seeds = Thresholds::seeds_for(self.state.stats.case_count)
+            .filter(|&seeds| impact.thresholds.as_ref().is_none_or(|known| known.seeds != seeds));
 
         let token = self.token.with_timeout(limit);
         let progress = Arc::new(PhaseProgress::default());
         progress.add_work(missing.len());
         let activity =
             observer.begin_activity(CampaignActivity::ShrinkingExamples(Arc::clone(&progress)));
-        let find = |&(kind, seed): &(ImpactKind, Seed)| {
+
+        // A cancelled run passes every check, so its result would depend on the time.
+        let measure =
+            || self.campaign.thresholds(threshold_seeds?).filter(|_| !token.is_cancelled());
+        let find = |&kind: &&ImpactKind| {
+            let seed = Seed(impact.simplest_seed(kind)?);
             let example =
-                with_active_case(Some(seed), || self.explained_example(kind, seed, &token));
+                with_active_case(Some(seed), || self.explained_example(impact, kind, seed));
             progress.advance();
-            // A cancelled run passes every check, so its example would depend on the time.
-            Some((kind, example.filter(|_| !token.is_cancelled())?))
+            Some((kind.clone(), example.filter(|_| !token.is_cancelled())?))
         };
-        let examples: Vec<_> =
-            token.apply_in(&self.thread_pool, || missing.par_iter().filter_map(find).collect());
+        let (thresholds, examples): (_, Vec<_>) = token.apply_in(&self.thread_pool, || {
+            rayon::join(measure, || missing.par_iter().filter_map(find).collect())
+        });
         drop(activity);
 
-        let is_interrupted = self.token.is_cancelled() && examples.len() < missing.len();
+        let is_complete =
+            examples.len() == missing.len() && thresholds.is_some() == threshold_seeds.is_some();
         let impact = self.state.stats.impact.as_mut()?;
+        impact.thresholds = thresholds.or(impact.thresholds.take());
         for (kind, example) in examples {
             impact.set_example(kind, example);
         }
-        is_interrupted.then_some(UnfinishedWork::Examples)
+        (self.token.is_cancelled() && !is_complete).then_some(UnfinishedWork::Examples)
     }
 
     fn explained_example(
         &self,
-        kind: ImpactKind,
+        impact: &ImpactStats,
+        kind: &ImpactKind,
         seed: Seed,
-        token: &CancellationToken,
     ) -> Option<ImpactExample> {
-        let UnexplainedExample { mut example, finding, setup_end } =
-            self.campaign.impact_example(kind, seed)?;
-        let file = trial::parse(&example.scenario)?;
+        let UnexplainedExample { mut example, file, setup_end } =
+            self.campaign.impact_example(kind.name(), seed)?;
         example.reason = match kind {
-            ImpactKind::LostWrites => {
-                example.promise.as_ref().and_then(|promise| loss_cause(&file, promise))
-            }
-            ImpactKind::Outage => outage_cause(&file, setup_end),
-            ImpactKind::LingeringOutage if example.size == ENDLESS => {
-                outage_cause(&file, setup_end)
-            }
-            ImpactKind::LingeringOutage => {
+            ImpactKind::Endless(_) | ImpactKind::ResyncLoop => example.reason,
+            ImpactKind::LostWrites => loss_cause(&file),
+            ImpactKind::LingeringOutage if example.size != ENDLESS => {
                 lingering_outage_cause(&file, setup_end, Span::millis(example.size))
             }
+            ImpactKind::Outage | ImpactKind::LingeringOutage => outage_cause(&file, setup_end),
         };
-        example.remedy = finding
-            .and_then(|finding| self.campaign.remedy_for_example(&finding, token))
-            .map(|remedy| remedy.to_string());
+
+        let remedy = self.campaign.measured_remedy(kind, &impact.counts[kind], (&file, setup_end));
+        (example.remedy, example.remedy_effect) =
+            remedy.map(|(remedy, effect)| (remedy.to_string(), effect)).unzip();
         Some(example)
     }
 }

@@ -35,9 +35,7 @@ use sim_scenario::{ScenarioFile, without_passwords};
 
 /// The last release that has the generators 1 to 6 and the numberings of all older formats.
 pub const LAST_RELEASE_WITH_ALL_GENERATORS: &str = "sim 0.1.0 (commit c99497dd)";
-/// The last release that has each retired generator, starting with generator 1.
-const LAST_RELEASES: [&str; GENERATOR_REVISION as usize - 1] =
-    [LAST_RELEASE_WITH_ALL_GENERATORS; 6];
+const LAST_RELEASE_WITH_GENERATOR_7: &str = "sim at commit 69b092f3";
 
 /// The last format whose exhaustive searches ignore shard sizes and node IDs.
 const LAST_FORMAT_WITHOUT_SHARD_SIZES: u32 = 5;
@@ -95,16 +93,23 @@ impl RetiredCases {
     #[must_use]
     pub fn last_release(self) -> &'static str {
         match self {
-            RetiredCases::Generator(generator) => LAST_RELEASES[generator as usize - 1],
-            RetiredCases::Numbering(_) => LAST_RELEASE_WITH_ALL_GENERATORS,
+            RetiredCases::Generator(7) => LAST_RELEASE_WITH_GENERATOR_7,
+            RetiredCases::Generator(_) | RetiredCases::Numbering(_) => {
+                LAST_RELEASE_WITH_ALL_GENERATORS
+            }
         }
     }
 }
 
-/// Returns the generator that the profile names, or 7 if that has the same test cases for this search.
-///
-/// Each of the generators 3 to 7 changed only some kinds of search. Later ones need no entry here:
-/// raising [`GENERATOR_REVISION`] retires the test cases of every stored campaign.
+/// Gives a stored search of a scenario the time scale that it had before generator 8.
+pub(super) fn restore_time_scale(campaign: &mut Campaign) {
+    if let Some(base) = campaign.base.as_ref().filter(|_| campaign.profile.generator_revision < 8) {
+        campaign.profile.time_scales = vec![base.timeout];
+    }
+}
+
+/// Returns the generator that the profile names, or the latest one with the same test cases for this
+/// search. Each of the generators 3 to 8 changed only some kinds of search.
 pub(super) fn equivalent_generator(campaign: &Campaign, bounds: Option<&SearchBounds>) -> u32 {
     let is_survival = bounds.is_some_and(|bounds| !bounds.survival_units.is_empty());
     let has_operation = |base: &BaseScenario| base.has_procedure() || base.is_procedure();
@@ -118,7 +123,12 @@ pub(super) fn equivalent_generator(campaign: &Campaign, bounds: Option<&SearchBo
     };
 
     let generator = campaign.profile.generator_revision;
-    if generator >= last_change { generator.max(7) } else { generator }
+    if generator < last_change {
+        return generator;
+    }
+    let has_other_scale = |base: &BaseScenario| campaign.profile.time_scales != [base.timeout];
+    let is_rescaled = bounds.is_none() && campaign.base.iter().any(has_other_scale);
+    generator.max(if is_rescaled { 7 } else { 8 })
 }
 
 /// Returns a number that is equal for formats with comparable results. Formats 1 and 2 differ only in
@@ -152,6 +162,9 @@ fn matches_stored(stored: &Profile, requested: &Profile) -> bool {
     expected.version = stored.version;
     expected.rules.clone_from(&stored.rules);
     expected.exhaustive = None;
+    if stored.generator_revision < 8 {
+        expected.time_scales.clone_from(&stored.time_scales);
+    }
     if stored.generator_revision < 3 {
         expected.has_explicit_faults = stored.has_explicit_faults;
     }

@@ -6,11 +6,10 @@ use std::collections::BTreeSet;
 use crate::campaign::Campaign;
 use crate::campaign::existing_keys::keyed_case_id;
 use crate::campaign::exposure::{ExposureResults, ScriptCaseId};
-use crate::campaign::impact::example_id;
+use crate::campaign::impact::{ImpactStats, example_id};
 use crate::campaign::script::SCRIPT_SEED;
 use crate::driver::state::CampaignState;
 use crate::report::replay;
-use crate::trial::impact::ImpactKind;
 use sim_core::Seed;
 
 /// The number of aborted test cases whose seeds are listed.
@@ -37,10 +36,9 @@ impl CampaignState {
                 self.case_texts.insert(id.to_string(), replay::text(&file));
             }
         }
-        for kind in ImpactKind::ALL {
-            if let Some(example) =
-                self.stats.impact.as_ref().and_then(|impact| impact.example(kind))
-            {
+        if let Some(impact) = &self.stats.impact {
+            for kind in impact.kinds() {
+                let Some(example) = impact.example(kind) else { continue };
                 self.case_texts.insert(example_id(kind, example.seed), example.scenario.clone());
             }
         }
@@ -76,6 +74,7 @@ impl CampaignState {
         let mut seeds = BTreeSet::new();
         seeds.extend(self.shrink_cache.shrunk.keys().map(|(_, seed)| *seed));
         seeds.extend(stats.harm.values().map(|count| count.worst_seed));
+        seeds.extend(stats.impact.iter().flat_map(ImpactStats::named_seeds));
         seeds.extend(stats.incomplete_cases.keys().take(ABORTED_SEEDS_MAX));
         for cases in stats.violations.values() {
             seeds.extend(cases.first_seed);

@@ -48,13 +48,6 @@ pub struct Limits {
     pub last_seed: u64,
 }
 
-impl Limits {
-    /// Returns the state of the time limit, if there is one.
-    fn budget(&self, watch: Stopwatch, search_time: Duration) -> Option<TimeBudget> {
-        self.time.map(|total| TimeBudget { total, elapsed: watch.elapsed(), search_time })
-    }
-}
-
 /// Returns the part of `limit` that has not passed on `watch`.
 pub(super) fn time_left(limit: Option<Duration>, watch: Stopwatch) -> Option<Duration> {
     limit.map(|limit| limit.saturating_sub(watch.elapsed()))
@@ -258,7 +251,7 @@ impl CampaignRun {
         let mut search_time = Duration::ZERO;
         loop {
             let round_length =
-                limits.budget(watch, search_time).map(TimeBudget::next_round_duration);
+                self.budget(limits, watch, search_time).map(TimeBudget::next_round_duration);
             let round_watch = Stopwatch::start();
             let remaining = Limits { time: time_left(limits.time, watch), ..*limits };
             let progress = self.progress(limits, watch, cases_before);
@@ -276,7 +269,15 @@ impl CampaignRun {
             self.show_counterexample(time_left(limits.time, watch), observer)?;
             self.show_injected_bug(time_left(limits.time, watch), observer)?;
 
-            let budget = limits.budget(watch, search_time);
+            if let Some(budget) = self.budget(limits, watch, search_time)
+                && budget.needs_findings
+                && self.first_broken_promise().is_none()
+            {
+                let left = Some(budget.remaining());
+                self.shrink_within(FailureScope::First, left, left, observer)?;
+            }
+
+            let budget = self.budget(limits, watch, search_time);
             if end == RoundEnd::Cancelled || self.is_search_over(limits.last_seed, budget) {
                 return Ok((search_time, end));
             }
@@ -287,6 +288,22 @@ impl CampaignRun {
                 }
             }
         }
+    }
+
+    /// Returns the state of the time limit, if there is one.
+    fn budget(
+        &self,
+        limits: &Limits,
+        watch: Stopwatch,
+        search_time: Duration,
+    ) -> Option<TimeBudget> {
+        let needs_findings = self.fail_on == FailOn::New;
+        Some(TimeBudget {
+            total: limits.time?,
+            elapsed: watch.elapsed(),
+            search_time,
+            needs_findings,
+        })
     }
 
     /// Shrinks failures between two rounds. Returns false if the analysis needs all the time left.

@@ -88,6 +88,7 @@ impl BaseScenario {
             overrides: Vec::new(),
             variants: Vec::new(),
             has_automatic_waits: false,
+            shared_base: None,
         };
         base.read_script();
         base.file = file;
@@ -272,6 +273,7 @@ impl BaseScenario {
             overrides: Vec::new(),
             variants: Vec::new(),
             has_automatic_waits: false,
+            shared_base: None,
         }
     }
 }

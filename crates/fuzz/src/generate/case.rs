@@ -201,6 +201,12 @@ impl BaseScenario {
     pub(super) fn for_profile(&self, profile: &Profile) -> BaseScenario {
         let mut base = self.clone();
 
+        // Variants wait equally long, so that each can replay the test cases of another.
+        if let Some(shared) = &self.shared_base {
+            base.timeout = shared.timeout;
+            base.restart_time = shared.restart_time;
+        }
+
         // Durability can only be tested with writes, but their keys could change a checked reply.
         let checks_replies = self.script.as_deref().is_some_and(UserScript::checks_replies);
         if base.file.workload.is_empty() && !checks_replies {

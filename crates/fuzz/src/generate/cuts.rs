@@ -50,7 +50,7 @@ impl ScheduleBuilder<'_> {
         }
     }
 
-    /// Extends `percent` of the cuts to at most `longest` node timeouts.
+    /// Extends `percent` of the cuts to at most `longest` units of the time scale.
     pub(super) fn lengthen_cuts(&mut self, percent: u32, longest: u32, mut rng: SmallRngStream) {
         for index in 0..self.steps.len() {
             let Some(start) = self.steps[index].after else { continue };
@@ -59,8 +59,8 @@ impl ScheduleBuilder<'_> {
                 continue;
             }
 
-            let low = self.timeout.times(NORMAL_FAULT_TIMEOUTS_MAX.into());
-            let high = self.timeout.times(longest.into());
+            let low = self.scale.unit.times(NORMAL_FAULT_TIMEOUTS_MAX.into());
+            let high = self.scale.unit.times(longest.into());
             let new_duration = whole_millis(rng.span(low, high)).max(old_duration);
 
             // Most races happen just after a cut starts or heals. Either keep the other faults near
@@ -108,7 +108,7 @@ impl ScheduleBuilder<'_> {
         self.steps.push(TimedStep { after: Some(start), ..fault.into() });
 
         // Keep the clients running until the nodes have had time to react.
-        self.end = self.end.max(start + self.timeout.times(2));
+        self.end = self.end.max(start + self.scale.longest_timeout.times(2));
     }
 
     /// Picks a complete, one-way or bridged cut between `outside` and the other live nodes.
@@ -145,7 +145,7 @@ impl ScheduleBuilder<'_> {
         let bump = self.command(master, argv!["cluster", "bumpepoch"]);
         self.steps.push(TimedStep { after: Some(start), ..cut.into() });
         self.steps.push(TimedStep { after: Some(start + ACTION_GAP), ..bump.into() });
-        start + self.timeout + Span::millis(1)
+        start + self.scale.unit + Span::millis(1)
     }
 
     /// Picks nodes without which the cluster can still recover: a host, a zone, or a few random

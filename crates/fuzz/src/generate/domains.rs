@@ -70,7 +70,7 @@ impl ScheduleBuilder<'_> {
                 // Allow extra time, because a process restarts only after writing its crash report.
                 let is_over = match (earlier.after, earlier.duration, time) {
                     (Some(start), Some(duration), Some(time)) => {
-                        start + duration + self.timeout < time
+                        start + duration + self.scale.unit < time
                     }
                     _ => false,
                 };

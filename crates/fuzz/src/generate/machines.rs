@@ -76,7 +76,7 @@ impl ScheduleBuilder<'_> {
 
     /// Returns the number of masters that died too recently for a failover to have completed.
     fn unreplaced_masters(&self) -> usize {
-        let failover_time = self.timeout.times(3) + Span::secs(2);
+        let failover_time = self.scale.longest_timeout.times(3) + Span::secs(2);
         let masters =
             self.permanent_kills.iter().filter(|kill| self.nodes.is_original_master(kill.node));
         masters.filter(|kill| self.now < kill.at + failover_time).count()
@@ -93,7 +93,7 @@ impl ScheduleBuilder<'_> {
 
     /// Returns the time for which a crash point stays armed.
     pub(super) fn crash_point_lifetime(&self) -> Span {
-        self.timeout.times(4)
+        self.scale.unit.times(4)
     }
 
     /// Arms a crash point. Most crash points are only reached during a failover, so this also kills

@@ -50,14 +50,14 @@ impl ScheduleBuilder<'_> {
 
     /// Sends CLUSTER MEET to each joining node once all faults are over, as an operator would after a
     /// failed join. A node that stays outside the cluster would break a promise about all nodes.
-    pub(super) fn retry_joins(&mut self) {
+    pub(super) fn retry_joins(&mut self, node_timeout: Span) {
         let joining = std::mem::take(&mut self.joining);
         let Some(member) = (0..self.nodes.count()).find(|node| !joining.contains(node)) else {
             return;
         };
 
         // A node may still be restarting, or waiting for its first handshake to time out.
-        self.now = self.end + self.timeout + JOIN_TIME;
+        self.now = self.end + node_timeout + JOIN_TIME;
         for node in joining {
             self.emit(self.meet(node, member));
         }

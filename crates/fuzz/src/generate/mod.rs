@@ -37,7 +37,7 @@ use crate::generate::atomic_migrations::MigrationCommand;
 use crate::generate::concurrent_elections::ConcurrentReplicaPicker;
 use crate::generate::nodes::CaseNodes;
 use crate::generate::restarts::Upgrade;
-use crate::generate::schedule::ScheduleBuilder;
+use crate::generate::schedule::{ScheduleBuilder, TimeScale};
 use crate::profile::Profile;
 use sim_core::{RngPurpose, Seed, SharedSort, SmallRngStream, Version};
 use sim_scenario::step::Step;
@@ -63,6 +63,7 @@ enum GeneratorStream {
     LongCuts = 5,
     PermanentCut = 6,
     Overlap = 7,
+    TimeScale = 8,
 }
 
 impl GeneratorStream {
@@ -80,7 +81,8 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
         None => BaseScenario::generate(profile, &mut rng),
     };
 
-    let mut schedule = random_schedule(seed, profile, &base, is_generated, &mut rng);
+    let shared = base.shared_base.as_deref().unwrap_or(&base);
+    let mut schedule = random_schedule(seed, profile, shared, is_generated, &mut rng);
     schedule
         .extend_faults_to_domains(profile.domain_fault_percent, GeneratorStream::Domains.rng(seed));
     schedule.bridge_cuts(profile.bridged_cut_percent, GeneratorStream::BridgedCuts.rng(seed));
@@ -96,7 +98,7 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
         GeneratorStream::PermanentCut.rng(seed),
     );
     if base.needs_all_nodes() {
-        schedule.retry_joins();
+        schedule.retry_joins(base.timeout);
     }
 
     let ScheduleBuilder { mut steps, end, nodes, upgrade, added_kinds, .. } = schedule;
@@ -143,8 +145,13 @@ fn random_schedule<'a>(
 
     let nodes = CaseNodes::of(&base.topology);
     let upgrades = upgrades(base, profile, is_generated);
+    let scale = if is_generated {
+        TimeScale { unit: base.timeout, longest_timeout: base.timeout }
+    } else {
+        time_scale(seed, profile)
+    };
     let mut schedule =
-        ScheduleBuilder::new(nodes, base.timeout, profile.max_permanent_kills, upgrades, rng);
+        ScheduleBuilder::new(nodes, scale, profile.max_permanent_kills, upgrades, rng);
     schedule.migration_command = move_command;
     schedule.has_crash_points = profile.weight(FaultKind::CrashPoint) > 0;
     schedule.concurrent_replicas =
@@ -156,6 +163,13 @@ fn random_schedule<'a>(
         schedule.add(&kinds);
     }
     schedule
+}
+
+/// Picks the time scale for a user's cluster. It ignores the node timeout, so that searches with
+/// different settings have the same schedules.
+fn time_scale(seed: Seed, profile: &Profile) -> TimeScale {
+    let unit = choose(&mut GeneratorStream::TimeScale.rng(seed), &profile.time_scales);
+    TimeScale { unit, longest_timeout: profile.time_scales.iter().copied().fold(unit, Ord::max) }
 }
 
 /// Returns the possible upgrades. A generated cluster may start from an older version. A user's

@@ -25,10 +25,19 @@ pub(super) struct PermanentKill {
     pub(super) at: Span,
 }
 
+/// The times on which a schedule is based.
+#[derive(Clone, Copy)]
+pub(super) struct TimeScale {
+    /// The faults and the gaps between them are multiples of this.
+    pub(super) unit: Span,
+    /// The longest node timeout for which the schedule leaves time to react to a permanent fault.
+    pub(super) longest_timeout: Span,
+}
+
 /// Collects the steps of a test case.
 pub(super) struct ScheduleBuilder<'a> {
     pub(super) nodes: CaseNodes,
-    pub(super) timeout: Span,
+    pub(super) scale: TimeScale,
     pub(super) rng: &'a mut SmallRngStream,
     pub(super) steps: Vec<TimedStep>,
     /// The start time of the most recent fault.
@@ -69,7 +78,7 @@ pub(super) struct ScheduleBuilder<'a> {
 impl ScheduleBuilder<'_> {
     pub(super) fn new(
         nodes: CaseNodes,
-        timeout: Span,
+        scale: TimeScale,
         max_permanent_kills: u32,
         upgrades: Vec<Upgrade>,
         rng: &mut SmallRngStream,
@@ -77,7 +86,7 @@ impl ScheduleBuilder<'_> {
         ScheduleBuilder {
             shard: rng.below(nodes.masters),
             nodes,
-            timeout,
+            scale,
             rng,
             steps: Vec::new(),
             now: Span::ZERO,
@@ -102,7 +111,7 @@ impl ScheduleBuilder<'_> {
     pub(super) fn add(&mut self, kinds: &[FaultKind]) {
         // Half of the faults closely follow the previous one, in the same shard.
         let follows_previous = !self.steps.is_empty() && one_in(self.rng, 2);
-        let longest_pause = if follows_previous { Span::secs(1) } else { self.timeout.times(2) };
+        let longest_pause = if follows_previous { Span::secs(1) } else { self.scale.unit.times(2) };
         self.now = self.now + self.pick_time(Span::millis(1), longest_pause);
         if !follows_previous {
             self.shard = self.rng.below(self.nodes.masters);
@@ -120,9 +129,9 @@ impl ScheduleBuilder<'_> {
         Span::millis(self.rng.span(low, high).as_micros() / 1_000)
     }
 
-    /// Returns a roughly log-uniform duration between 1/8 and 4 node timeouts.
+    /// Returns a roughly log-uniform duration between 1/8 and 4 units of the time scale.
     pub(super) fn pick_duration(&mut self) -> Span {
-        let longest = Span((self.timeout.0 / 4) << self.rng.below(5));
+        let longest = Span((self.scale.unit.0 / 4) << self.rng.below(5));
         self.pick_time(Span(longest.0 / 2), longest).max(Span::millis(1))
     }
 

@@ -22,7 +22,7 @@ const STEPS_MAX: u64 = 100;
 const CLIENTS_MAX: u64 = 100;
 const WEIGHT_MAX: u64 = 1_000;
 const PERMANENT_KILLS_MAX: u64 = 100;
-/// The maximum duration of a cut, in node timeouts.
+/// The maximum duration of a cut, in units of the time scale.
 const CUT_TIMEOUTS_MAX: u64 = 300;
 /// The maximum quiet period, which is far longer than any recovery.
 const QUIET_PERIOD_MAX: Span = Span::secs(3_600);
@@ -46,6 +46,8 @@ struct ProfileFile {
     faults_per_case: Option<Located<CountRange>>,
     /// The node timeouts to choose from, such as `["1s", "5s"]`.
     node_timeouts: Option<Located<Vec<Located<String>>>>,
+    /// The units of time to choose from for the faults of a scenario, such as `["2s", "15s"]`.
+    time_scales: Option<Located<Vec<Located<String>>>>,
     /// The network latency ranges to choose from, such as `["1ms", "20ms..100ms"]`.
     latencies: Option<Located<Vec<Located<String>>>>,
     /// The number of clients that write during each test case.
@@ -59,9 +61,9 @@ struct ProfileFile {
     /// The percentage of manual failovers that run at the same time as a failover in another shard.
     #[serde(rename = "failovers-together")]
     concurrent_failover_percent: Option<Located<u32>>,
-    /// The percentage of cuts that last longer than four node timeouts.
+    /// The percentage of cuts that last longer than four units of the time scale.
     long_cuts: Option<Located<u32>>,
-    /// The maximum duration of a long cut, in node timeouts.
+    /// The maximum duration of a long cut, in such units.
     longest_cut: Option<Located<u32>>,
     /// The percentage of two-sided partitions in which one node still reaches both sides.
     bridged_cuts: Option<Located<u32>>,
@@ -126,6 +128,7 @@ pub(super) fn write(profile: &Profile) -> String {
         replicas_per_master: Some(count_range(profile.replicas)),
         faults_per_case: Some(count_range(profile.faults_per_case)),
         node_timeouts: Some(string_list(&profile.node_timeouts)),
+        time_scales: Some(string_list(&profile.time_scales)),
         latencies: Some(string_list(latencies)),
         clients: Some(Located::new(profile.clients)),
         quiet_period: Some(Located::new(profile.quiet_period.to_string())),
@@ -279,6 +282,9 @@ impl ProfileReader<'_> {
         );
 
         self.read_list(&mut profile.node_timeouts, file.node_timeouts.as_ref(), |text| {
+            parse_duration(text, TIMEOUT_MAX)
+        });
+        self.read_list(&mut profile.time_scales, file.time_scales.as_ref(), |text| {
             parse_duration(text, TIMEOUT_MAX)
         });
         self.read_list(&mut profile.latencies, file.latencies.as_ref(), parse_latency);
@@ -495,7 +501,7 @@ mod tests {
             ("failovers-together = 101", "must be between 0 and 100"),
             ("permanent-cuts = 101", "must be between 0 and 100"),
             ("longest-cut = 3", "must be between 4 and 300"),
-            ("generator = 8", "must be between 1 and 7"),
+            ("generator = 9", "must be between 1 and 8"),
             ("dead-for-good = 1000", "must be between 0 and 100"),
             ("[settings]\nappendonyl = [\"no\"]", "did you mean `appendonly`?"),
             ("[settings]\nappendonly = [\"no\", \"maybe\"]", "invalid value `maybe`"),

@@ -18,9 +18,9 @@ use sim_scenario::diagnostic::Rejected;
 /// The revision of the generator. Raise it with any change to the test case that a number stands
 /// for, and keep no branch for the previous one: campaigns store the revision, and `driver::migrate`
 /// refuses to regenerate the test cases of another.
-pub const GENERATOR_REVISION: u32 = 7;
+pub const GENERATOR_REVISION: u32 = 8;
 
-/// The longest ordinary fault, in node timeouts.
+/// The longest ordinary fault, in units of the time scale.
 pub(crate) const NORMAL_FAULT_TIMEOUTS_MAX: u32 = 4;
 
 /// The parameters for generating test cases. All ranges are inclusive.
@@ -33,6 +33,9 @@ pub struct Profile {
     pub faults_per_case: (u32, u32),
     /// The node timeouts to choose from.
     pub node_timeouts: Vec<Span>,
+    /// The units of time to choose from for the faults of a user's cluster. A generated cluster uses
+    /// its node timeout.
+    pub time_scales: Vec<Span>,
     /// The network latency ranges to choose from.
     pub latencies: Vec<(Span, Span)>,
     /// The number of clients that write during the test case.
@@ -43,9 +46,9 @@ pub struct Profile {
     pub max_permanent_kills: u32,
     /// The percentage of manual failovers that coincide with a manual failover in another shard.
     pub(crate) concurrent_failover_percent: u32,
-    /// The percentage of cuts that last longer than four node timeouts.
+    /// The percentage of cuts that last longer than four units of the time scale.
     pub long_cut_percent: u32,
-    /// The maximum duration of a long cut, in node timeouts.
+    /// The maximum duration of a long cut, in such units.
     pub longest_cut: u32,
     /// The percentage of two-sided partitions in which one node still reaches both sides.
     pub(crate) bridged_cut_percent: u32,
@@ -84,6 +87,7 @@ impl Default for Profile {
             replicas: (1, 2),
             faults_per_case: (2, 7),
             node_timeouts: [1, 2, 2, 5].map(Span::secs).to_vec(),
+            time_scales: [1, 2, 4, 8, 15, 30].map(Span::secs).to_vec(),
             latencies: vec![
                 (Span::micros(200), Span::millis(1)),
                 (Span::millis(1), Span::millis(5)),

@@ -7,6 +7,7 @@
 
 mod cost;
 mod counterexamples;
+mod measured;
 
 pub(crate) use cost::{RemedyCost, ServiceTotals};
 pub(crate) use counterexamples::CounterexampleTest;
@@ -22,6 +23,7 @@ use crate::base::{BaseScenario, TIMEOUT_MAX};
 use crate::campaign::stats::CampaignStats;
 use crate::campaign::{Campaign, Finding};
 use crate::exhaustive::ScheduleSpace;
+use crate::generate::TestCase;
 use crate::remedy::counterexamples::Counterexample;
 use crate::trial;
 use crate::trial::PhaseProgress;
@@ -33,8 +35,8 @@ use sim_analysis::trace::Trace;
 use sim_core::{Seed, Span};
 use sim_runner::cancellation::CancellationToken;
 use sim_runner::{Options, Silence};
+use sim_scenario::ScenarioFile;
 use sim_scenario::plan::Plan;
-use sim_scenario::{Located, ScenarioFile, ScriptStep};
 
 /// The most failing test cases of the campaign with which a candidate is screened.
 const SCREENED_CASES: usize = 32;
@@ -191,30 +193,25 @@ impl Campaign {
         RemedySearch::new(self, std::slice::from_ref(finding), token)?.partial_remedy(progress)
     }
 
-    /// Returns the smallest single change that ends the example of a kind of harm. The promise that fails
-    /// in `finding` is not the user's, and may be about the default workload.
-    pub(crate) fn remedy_for_example(
-        &self,
-        finding: &Finding,
-        token: &CancellationToken,
-    ) -> Option<Remedy> {
-        let mut file = self.base.as_ref()?.file().clone();
-        file.workload.clone_from(&finding.shrunk.file.workload);
-        let promise = ScriptStep::Line(finding.signature.promise()?.to_owned());
-        file.script.value.steps.push(Located::new(promise));
-        let mut profile = self.profile.clone();
-        profile.exhaustive = None;
-        let promised = Campaign { profile, base: Some(BaseScenario::of(file).ok()?) };
+    /// Returns the candidates that make one change, least disruptive first.
+    fn single_remedies(&self) -> Vec<Remedy> {
+        let (Some(base), Some(plan)) = (&self.base, self.fault_free_plan()) else {
+            return Vec::new();
+        };
+        // The default workload can wait for replicas too.
+        let mut with_clients = base.clone();
+        with_clients.file.workload = self.case(Seed(0)).settings.workload;
+        let mut remedies = candidates(&with_clients, &plan);
+        remedies.retain(|remedy| remedy.0.len() == 1);
+        remedies
+    }
 
-        let mut search = RemedySearch::new(&promised, std::slice::from_ref(finding), token)?;
-        // A longer timeout would merely outlast the faults of this one schedule.
-        let timeout = search.base.timeout();
-        search.candidates.retain(|remedy| match remedy.0[..] {
-            [Change::NodeTimeout(changed)] => changed < timeout,
-            [_] => true,
-            _ => false,
-        });
-        Some(search.partial_remedy(&PhaseProgress::default())?.remedy)
+    /// Returns false if `remedy` avoids losses merely by leaving writes unconfirmed, even without faults.
+    fn keeps_writes(&self, remedy: &Remedy) -> bool {
+        let Some(file) = self.fault_free_case().map(TestCase::into_file) else { return false };
+        let ratios =
+            |file| trial::load(file).map(|plan| confirmed_ratios(&plan)).unwrap_or_default();
+        keeps_ratios(&ratios(&file), &ratios(&remedy.applied_to(&file)))
     }
 
     /// Returns the changes that may let the cluster survive the loss of every domain of its search.
@@ -238,13 +235,16 @@ impl Campaign {
         remedies
     }
 
-    fn fault_free_plan(&self) -> Option<Plan> {
-        let base = self.base.as_ref()?;
-        base.test_case(&self.profile, Seed(1), Vec::new(), FAULT_FREE_RUN_TIME).plan().ok()
+    fn fault_free_case(&self) -> Option<TestCase> {
+        Some(self.base.as_ref()?.test_case(&self.profile, Seed(1), Vec::new(), FAULT_FREE_RUN_TIME))
     }
 
-    /// Returns the same search for the changed cluster. Faults scale with its node timeout, so a
-    /// longer timeout cannot pass merely by outlasting them.
+    fn fault_free_plan(&self) -> Option<Plan> {
+        self.fault_free_case()?.plan().ok()
+    }
+
+    /// Returns the same search for the changed cluster. Exhaustive faults scale with its node timeout,
+    /// so a longer timeout cannot pass merely by outlasting them.
     fn with_remedy(&self, remedy: &Remedy) -> Option<Campaign> {
         let base = BaseScenario::of(remedy.applied_to(self.base.as_ref()?.file())).ok()?;
         let changed = Campaign { profile: self.profile.clone(), base: Some(base) };
@@ -310,6 +310,12 @@ fn confirmed_ratios(plan: &Plan) -> BTreeMap<String, f64> {
         .collect()
 }
 
+fn keeps_ratios(before: &BTreeMap<String, f64>, after: &BTreeMap<String, f64>) -> bool {
+    before.iter().all(|(workload, before)| {
+        after.get(workload).is_some_and(|&after| after >= before * CONFIRMED_RATIO_MIN)
+    })
+}
+
 struct RemedySearch<'a> {
     campaign: &'a Campaign,
     base: &'a BaseScenario,
@@ -359,7 +365,10 @@ impl<'a> RemedySearch<'a> {
         };
         let breaks_data_promise = findings.iter().any(is_about_data);
         if findings.iter().all(is_about_data) {
-            candidates.retain(|remedy| !remedy.0.contains(&Change::RefreshOnClusterdown));
+            let only_helps_service = |change: &Change| {
+                matches!(change, Change::RefreshOnClusterdown | Change::NoValidityLimit)
+            };
+            candidates.retain(|remedy| !remedy.0.iter().any(only_helps_service));
         }
         // The reply to a command such as DBSIZE can depend on the data too.
         if !breaks_data_promise && !base.script.iter().any(|script| script.checks_replies()) {
@@ -467,13 +476,9 @@ impl<'a> RemedySearch<'a> {
         // A remedy must not avoid losses merely by leaving writes unconfirmed.
         let changed = self.campaign.with_remedy(remedy).ok_or(RemedyRejection::Untestable)?;
         let faultless = changed.fault_free_plan().ok_or(RemedyRejection::Untestable)?;
-        let ratios = confirmed_ratios(&faultless);
-        for (workload, before) in &self.baseline_confirmed_ratios {
-            if ratios.get(workload).is_none_or(|&after| after < before * CONFIRMED_RATIO_MIN) {
-                return Err(RemedyRejection::BlocksWrites);
-            }
+        if !keeps_ratios(&self.baseline_confirmed_ratios, &confirmed_ratios(&faultless)) {
+            return Err(RemedyRejection::BlocksWrites);
         }
-
         Ok(changed)
     }
 

@@ -112,24 +112,24 @@ fn footer_lines(report: &CampaignReport<'_>) -> Vec<String> {
         lines.extend(totals::untested_properties(report.stats));
     }
 
-    lines.extend(summary_lines(report));
+    lines.extend(wrap_and_split_words(&closing_sentences(report)));
     lines
 }
 
 /// Returns the number of findings, and the way to the full report.
-pub(super) fn summary_lines(report: &CampaignReport<'_>) -> Vec<String> {
+pub(super) fn closing_sentences(report: &CampaignReport<'_>) -> String {
     let saved = report
         .context
         .details
         .as_ref()
         .map(|path| escape_control_chars(&path.display().to_string()));
     let details = match saved {
-        Some(path) if display_width(&path) <= COLUMNS - 2 => path,
-        Some(_) => "report.txt in --out".to_owned(),
+        Some(path) if display_width(&path) <= COLUMNS - 2 => path + " and report.html",
+        Some(_) => "report.txt and report.html in --out".to_owned(),
         None => "add --full or --out DIR".to_owned(),
     };
     if report.findings.is_empty() && report.verdict.skips_other_failures {
-        return wrap_and_split_words(&format!("Details: {details}"));
+        return format!("Details: {details}");
     }
-    wrap_and_split_words(&format!("{}. Details: {details}", summary(report)))
+    format!("{}. Details: {details}", summary(report))
 }

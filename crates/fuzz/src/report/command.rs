@@ -42,7 +42,12 @@ impl ReplayCommand {
 
     /// Like [`ReplayCommand::lines`], for a test case whose harm fails no step.
     pub(super) fn timeline_lines(&self, id: &str, width: usize) -> Vec<String> {
-        self.piped_lines("  Explain: sim fuzz", id, "| sim timeline -", width)
+        self.labelled_lines("  Explain:", id, width)
+    }
+
+    /// Returns the command that shows the timeline of a test case, after a label.
+    pub(super) fn labelled_lines(&self, label: &str, id: &str, width: usize) -> Vec<String> {
+        self.piped_lines(&format!("{label} sim fuzz"), id, "| sim timeline -", width)
     }
 
     fn piped_lines(&self, start: &str, id: &str, pipe: &str, width: usize) -> Vec<String> {

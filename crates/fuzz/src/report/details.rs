@@ -7,7 +7,7 @@ use crate::campaign::Finding;
 use crate::report::command::wider_search_lines;
 use crate::report::entry::operator_action_note;
 use crate::report::harm::{describe_harm, harm_sentence};
-use crate::report::impact::ImpactReport;
+use crate::report::impact::{Detail, ImpactReport};
 use crate::report::origin::describe_origin;
 use crate::report::ranking::{RankedResult, ResultClass, heading, ranked_results};
 use crate::report::survival::{self, SurvivalReport};
@@ -77,7 +77,8 @@ pub(super) fn header_lines(report: &CampaignReport<'_>) -> Vec<String> {
         if !report.leads_with_impact() {
             lines.push(impact.title());
         }
-        lines.extend(impact.table());
+        lines.extend(impact.threshold_table());
+        lines.extend(impact.table(Detail::Full, usize::MAX));
     }
     lines.extend_from_slice(&report.context.notes);
     if SurvivalReport::of(report).is_some() {

@@ -108,14 +108,16 @@ pub(super) fn schedule_outage_reason(file: &ScenarioFile) -> Option<String> {
     longest_outage_reason(file, run.schedule_start.unwrap_or(Time::ZERO))
 }
 
-/// Replays a test case, and states why it loses the first write that `promise` counts.
-pub(crate) fn loss_cause(file: &ScenarioFile, promise: &str) -> Option<String> {
-    if let Some(reason) = ViolationExplanation::of(file, &Signature::of_promise(promise)).reason {
-        return Some(reason);
-    }
+/// Replays a test case, and states why it loses its first write.
+pub(crate) fn loss_cause(file: &ScenarioFile) -> Option<String> {
     let plan = trial::promise::without_checks(&trial::load(file).ok()?);
-    let trace = Trace::of(&plan, &trial::early_exit_options(), &mut Silence);
+    let question = Question::LostWrite(None);
+    let recording = question.recording_options();
+    let trace = Trace::with_options(&plan, &trial::early_exit_options(), &recording, &mut Silence);
     trial::count_events(&trace.summary);
+    if let Some(reason) = why::answer(&trace, &question, None).ok().and_then(|it| it.reason) {
+        return Some(format!("A write is lost because {reason}."));
+    }
     let names = DisplayNames::with_prefix(&plan.roster);
     Some(sentence(&data_loss::first_loss(&trace, &names)?.1, &names))
 }

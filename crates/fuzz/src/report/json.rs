@@ -18,7 +18,7 @@ use crate::report::survival::{ScriptReport, SurvivalReport};
 use crate::trial;
 
 use crate::report::explanation::ViolationExplanation;
-use crate::report::impact::ImpactReport;
+use crate::report::impact::{ImpactReport, thresholds};
 use crate::report::ranking::{RankedResult, ResultClass, ranked_results};
 use crate::report::totals::CoverageGaps;
 use crate::report::{
@@ -111,6 +111,7 @@ pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
         "failing_cases": (stats.failed_cases > 0 || stats.violations.is_empty()).then_some(stats.failed_cases),
         "promises": promises(report),
         "impact": ImpactReport::of(report).map(|impact| impact.record()),
+        "thresholds": stats.impact.as_ref().and_then(|impact| impact.thresholds.as_ref()).map(thresholds::records),
         "domains": SurvivalReport::of(report).map(|survival| survival.domain_records()),
         "partial_cuts": SurvivalReport::of(report).map(|survival| survival.partial_cut_records()),
         "unknowns": SurvivalReport::of(report).map(|survival| survival.unknown_records()),

@@ -2,7 +2,7 @@
 
 use textwrap::core::display_width;
 
-use sim_runner::report::Width;
+use sim_runner::report::{Column, Width, table};
 use sim_scenario::escape::Escaped;
 
 pub(super) const COLUMNS: usize = 80;
@@ -45,6 +45,15 @@ pub(super) fn wrap_with_indents(text: &str, first: &str, rest: &str) -> Vec<Stri
         .word_separator(textwrap::WordSeparator::AsciiSpace)
         .word_splitter(textwrap::WordSplitter::NoHyphenation);
     textwrap::wrap(&escape_control_chars(text), options).into_iter().map(String::from).collect()
+}
+
+/// Aligns a header and its rows. The rows are indented.
+pub(super) fn table_lines(columns: &[Column], rows: &[impl AsRef<[String]>]) -> Vec<String> {
+    let mut rows = Vec::from_iter(rows.iter().map(|row| row.as_ref().to_vec()));
+    for row in rows.iter_mut().skip(1) {
+        row[0].insert_str(0, "  ");
+    }
+    table(columns, &rows).lines().map(str::to_owned).collect()
 }
 
 /// Escapes control characters. Promises and paths come from the user.

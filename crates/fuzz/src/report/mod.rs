@@ -13,11 +13,11 @@ pub mod exhaustive;
 mod explanation;
 mod harm;
 mod impact;
-mod impact_chart;
 pub mod json;
 mod layout;
 mod origin;
 mod own_cluster;
+#[cfg(feature = "page")]
 pub mod page;
 mod ranking;
 pub mod remedy;
@@ -25,6 +25,7 @@ pub mod replay;
 mod replay_cache;
 mod survival;
 mod totals;
+pub mod variants;
 pub mod verdict;
 
 use std::collections::BTreeMap;

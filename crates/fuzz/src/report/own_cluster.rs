@@ -1,15 +1,18 @@
 //! The default report of a random or exhaustive search of the user's cluster. A failure comes first,
-//! then the harm to clients, and last the findings that concern Redis itself.
+//! and then the harm to clients.
 
 use crate::campaign::verdict::CampaignStatus;
-use crate::report::brief::{note_lines, results, summary_lines};
-use crate::report::impact::ImpactReport;
+use crate::report::brief::{closing_sentences, note_lines, results};
+use crate::report::impact::{Detail, ImpactReport};
 use crate::report::layout::{COLUMNS, wrap_and_split_words, wrap_with_indents};
 use crate::report::ranking::ResultClass;
 use crate::report::{CampaignReport, entry, remedy};
 use sim_scenario::units::plural;
 
 const LINES_MAX: usize = 30;
+const PROMISE_HINT: &str = "To fail for such harm, add a promise. ";
+/// The outages that never end get these rows before any example, and more if room is left.
+const ENDLESS_ROWS_MIN: usize = 2;
 /// The least room for the counterexample and its remedy, if they were printed before the report.
 const COUNTEREXAMPLE_LINES: usize = 14;
 const CANDIDATE_REMEDY_LINES: usize = 4;
@@ -20,21 +23,24 @@ const LISTED_PROMISES_MAX: usize = 3;
 pub(super) fn lines(report: &CampaignReport<'_>, impact: &ImpactReport<'_>) -> Vec<String> {
     let mut verdict = wrap_and_split_words(&report.headline());
     verdict.extend(report.caveat_lines());
-    let mut table = Vec::new();
+    let mut title = Vec::new();
     if !report.leads_with_impact() {
-        table.push(String::new());
-        table.extend(wrap_and_split_words(&impact.title()));
+        title.push(String::new());
+        title.extend(wrap_and_split_words(&impact.title()));
     }
-    table.extend(impact.table());
+    let shortest_table = paragraph(impact.table(Detail::Brief, ENDLESS_ROWS_MIN));
 
     let mut remedy = Vec::new();
     if let Some(found) = report.remedy {
         remedy.push(String::new());
         remedy.extend(remedy::brief_lines(found));
     }
-    let summary = summary_lines(report);
+    let needs_hint = report.leads_with_impact() && !impact.impact.counts.is_empty();
+    let hint = if needs_hint { PROMISE_HINT } else { "" };
+    let summary = wrap_and_split_words(&format!("{hint}{}", closing_sentences(report)));
 
-    let mut fixed = verdict.len() + remedy.len() + table.len() + 1 + summary.len();
+    let mut fixed =
+        verdict.len() + remedy.len() + title.len() + shortest_table.len() + 1 + summary.len();
     fixed += counterexample_height(report);
 
     if !report.leads_with_impact() {
@@ -58,12 +64,33 @@ pub(super) fn lines(report: &CampaignReport<'_>, impact: &ImpactReport<'_>) -> V
     let mut room = LINES_MAX.saturating_sub(fixed);
     let failures =
         fitting_entries(report, failures(report), report.counterexample.is_none(), &mut room);
-    let examples = fitting_entries(report, impact.examples().collect(), false, &mut room);
-    let mut lines = [verdict, failures, remedy, table, examples, vec![String::new()]].concat();
+    let mut if_it_fits = |lines: Vec<String>| {
+        let lines = paragraph(lines);
+        let Some(left) = room.checked_sub(lines.len()) else { return Vec::new() };
+        room = left;
+        lines
+    };
+    let thresholds = if_it_fits(impact.threshold_table());
+    let examples = impact.examples(Detail::Brief);
+    let examples = examples.iter().flat_map(|example| if_it_fits(example.lines())).collect();
+
+    let table = paragraph(impact.table(Detail::Brief, ENDLESS_ROWS_MIN + room));
+    room -= table.len() - shortest_table.len();
+
+    let mut lines = [verdict, failures, remedy, title, thresholds, table, examples].concat();
+    lines.push(String::new());
     if needs_notes || notes.len() <= room {
         lines.extend(notes);
     }
     lines.extend(summary);
+    lines
+}
+
+/// Puts an empty line before `lines`, if there are any.
+fn paragraph(mut lines: Vec<String>) -> Vec<String> {
+    if !lines.is_empty() {
+        lines.insert(0, String::new());
+    }
     lines
 }
 

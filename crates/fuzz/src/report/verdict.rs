@@ -158,6 +158,9 @@ impl CampaignReport<'_> {
                     let count = self.stats.incomplete_cases.len();
                     return format!("UNDECIDED: {count} of {cases} aborted (seed {seed}: {error})");
                 }
+                None if self.verdict.accepts_missing_cases => {
+                    "PARTIAL: not all seeds have run".to_owned()
+                }
                 None => "UNDECIDED: the search is incomplete".to_owned(),
             },
             CampaignStatus::UntestedPromise => {

@@ -306,7 +306,7 @@ mod tests {
         let schedule = ["after 9s kill 7000 for 1s", "after 30s pause 7002 for 200s", "wait 230s"];
         let file = script(&[&setup[..], &schedule, &ending].concat()).file();
 
-        for (least, pause, wait) in [(5, "10s", "11s"), (30, "40s", "41s")] {
+        for (least, pause, wait) in [(5, "5s", "11s"), (30, "30s", "41s")] {
             let has_long_fault = |plan: &Plan| {
                 plan.steps.iter().any(|planned| planned.duration >= Some(Span::secs(least)))
             };

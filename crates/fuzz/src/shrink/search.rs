@@ -173,6 +173,13 @@ impl ShrinkSearch<ScheduleGoal<'_>> {
         self.remove_idle_time();
         self.accept_first(times::rounded_candidates(&self.case, ending::start(&self.case)));
         self.remove_fault_nodes();
+        for index in self.case.fixed_steps..ending::start(&self.case) {
+            for divisor in [2, 4, 10] {
+                self.accept_repeatedly(|case| times::shorter_fault_at(case, index, divisor));
+            }
+        }
+        // A fault that has become very short may only have shifted the timing.
+        self.drop_steps(1);
     }
 
     /// Shortens the long gaps, and doubles their limit until the harm remains.

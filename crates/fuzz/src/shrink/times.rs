@@ -36,6 +36,25 @@ pub(super) fn simpler_durations_at(case: &ParsedCase, index: usize) -> Vec<Parse
     simpler_timings(entry).into_iter().filter_map(|entry| case.with_entry(index, entry)).collect()
 }
 
+/// Returns a candidate in which the fault at `index` is shorter by one part in `divisor`, rounded down to
+/// whole seconds, or to tenths below two seconds.
+pub(super) fn shorter_fault_at(case: &ParsedCase, index: usize, divisor: u64) -> Vec<ParsedCase> {
+    let Some(mut entry) = case.steps[index].entry.clone() else { return Vec::new() };
+    let duration = match &mut entry {
+        Entry::Step { duration: Some(duration), .. }
+        | Entry::Step { step: Step::Pattern(Pattern::Flap { duration, .. }), .. } => duration,
+        _ => return Vec::new(),
+    };
+
+    let shorter = duration.0 - duration.0 / divisor;
+    let grain = if shorter < Span::secs(2).0 { Span::millis(100) } else { Span::secs(1) };
+    if shorter < grain.0 {
+        return Vec::new();
+    }
+    *duration = Span(shorter - shorter % grain.0);
+    Vec::from_iter(case.with_entry(index, entry))
+}
+
 /// Returns candidates in which the fixed wait at `index` is a shorter round time, the shortest first.
 pub(super) fn shorter_waits_at(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
     let next_shorter = |&wait: &Span| simpler_spans(wait).into_iter().find(|&other| other < wait);

@@ -1,5 +1,7 @@
 //! Measures what a fault schedule does to clients, from the records that `sim timeline` uses.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::trial::{self, LoggedTrial, promise};
@@ -10,12 +12,19 @@ use sim_scenario::plan::Plan;
 
 /// The size of an outage from which the cluster cannot recover by itself.
 pub(crate) const ENDLESS: u64 = u64::MAX;
-/// The resolution of an outage's size, which keeps the histogram of a long campaign small.
-const RESOLUTION_MS: u64 = 100;
+/// The resolution of an outage's size, which is that of a timeline.
+const RESOLUTION_MS: u64 = 10;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+const ENDLESS_PREFIX: &str = "endless: ";
+
+/// A kind of harm to clients. The variants are in the order in which their examples are shown.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub enum ImpactKind {
+    /// An outage never ends, in the phase that has this name. It also counts as an [`ImpactKind::Outage`].
+    Endless(String),
+    /// A master keeps dropping a replica that is syncing. The size is the number of such replicas.
+    ResyncLoop,
     /// The size is the number of acknowledged writes that the workloads have lost.
     LostWrites,
     /// The size is the length of the longest outage, in milliseconds.
@@ -26,44 +35,63 @@ pub enum ImpactKind {
 }
 
 impl ImpactKind {
-    pub(crate) const ALL: [ImpactKind; 3] =
-        [ImpactKind::LostWrites, ImpactKind::Outage, ImpactKind::LingeringOutage];
+    /// The kinds that have no parameter.
+    pub(crate) const FIXED: [ImpactKind; 4] = [
+        ImpactKind::ResyncLoop,
+        ImpactKind::LostWrites,
+        ImpactKind::Outage,
+        ImpactKind::LingeringOutage,
+    ];
 
-    pub(crate) fn name(self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         match self {
+            ImpactKind::Endless(_) => "endless",
+            ImpactKind::ResyncLoop => "resync-loop",
             ImpactKind::LostWrites => "lost-writes",
             ImpactKind::Outage => "outage",
             ImpactKind::LingeringOutage => "lingering-outage",
         }
     }
+}
 
-    /// Runs `plan` without its `expect` steps, and measures this kind of impact if it occurs.
-    pub(crate) fn size_in(self, plan: &Plan, setup_end: Time) -> Option<u64> {
-        let plan = &promise::without_checks(plan);
-        if self == ImpactKind::LostWrites {
-            return lost_writes(&trial::run_case_with_log(plan));
+impl From<ImpactKind> for String {
+    fn from(kind: ImpactKind) -> String {
+        match kind {
+            ImpactKind::Endless(reason) => format!("{ENDLESS_PREFIX}{reason}"),
+            _ => kind.name().to_owned(),
         }
-        self.size_in_run(plan, &trial::run_case_with_service(plan), setup_end)
-    }
-
-    pub(crate) fn size_in_run(
-        self,
-        plan: &Plan,
-        run: &LoggedTrial,
-        setup_end: Time,
-    ) -> Option<u64> {
-        let impacts = measure(plan, run, setup_end);
-        impacts.into_iter().find(|&(kind, _)| kind == self).map(|(_, size)| size)
     }
 }
 
-/// Returns each kind of harm in a run of `plan` that has recorded the service, with its size.
-/// The caller passes `setup_end`, because a run without delayed faults does not record it.
-pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial, setup_end: Time) -> Vec<(ImpactKind, u64)> {
-    let mut impacts = Vec::new();
-    if let Some(lost) = lost_writes(trial) {
-        impacts.push((ImpactKind::LostWrites, lost));
+impl TryFrom<String> for ImpactKind {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<ImpactKind, String> {
+        if let Some(reason) = text.strip_prefix(ENDLESS_PREFIX) {
+            return Ok(ImpactKind::Endless(reason.to_owned()));
+        }
+        let known = ImpactKind::FIXED.into_iter().find(|kind| kind.name() == text);
+        known.ok_or_else(|| format!("unknown kind of harm `{text}`"))
     }
+}
+
+/// The size of each kind of harm in one run.
+pub(crate) type Impacts = BTreeMap<ImpactKind, u64>;
+
+/// Runs `plan` without its `expect` steps, and measures the harm.
+pub(crate) fn run_and_measure(plan: &Plan, setup_end: Time) -> Impacts {
+    let plan = &promise::without_checks(plan);
+    measure(plan, &trial::run_case_with_service(plan), setup_end)
+}
+
+/// Measures the harm in a run of `plan` that has recorded the service. The caller passes `setup_end`,
+/// because a run without delayed faults does not record it.
+pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial, setup_end: Time) -> Impacts {
+    let mut impacts = Impacts::from([
+        (ImpactKind::LostWrites, trial.result.report.harm().lost_writes),
+        (ImpactKind::ResyncLoop, trial.recovery.resync_loops.len() as u64),
+    ]);
+    impacts.retain(|_, size| *size > 0);
 
     // The setup steps may have had outages of their own.
     let timeout = plan.longest_node_timeout();
@@ -72,14 +100,15 @@ pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial, setup_end: Time) -> Vec<
     outages.retain(|&(from, to)| to > setup_end && to.since(from) >= LONG_STALL);
     let Some(&(_, last_end)) = outages.last() else { return impacts };
 
+    let is_stuck = trial.recovery.end == RunEnd::Stuck;
+    if let Some(reason) = trial.recovery.reasons.first().filter(|_| is_stuck) {
+        impacts.insert(ImpactKind::Endless(reason.kind.name().to_owned()), ENDLESS);
+    }
     let size = |length: Span| {
-        if trial.recovery.end == RunEnd::Stuck {
-            return ENDLESS;
-        }
-        length.as_millis() / RESOLUTION_MS * RESOLUTION_MS
+        if is_stuck { ENDLESS } else { length.as_millis() / RESOLUTION_MS * RESOLUTION_MS }
     };
     let longest = outages.iter().map(|&(from, to)| to.since(from)).max().unwrap_or_default();
-    impacts.push((ImpactKind::Outage, size(longest)));
+    impacts.insert(ImpactKind::Outage, size(longest));
 
     // A filter for messages expires without a record.
     let ends = plan
@@ -89,11 +118,7 @@ pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial, setup_end: Time) -> Vec<
     let faults_end = ends.fold(trial.last_fault_at.max(setup_end), Time::max);
     let is_lingering = downtime.is_ongoing() || last_end > faults_end + timeout;
     if is_lingering && !trial.has_lasting_fault {
-        impacts.push((ImpactKind::LingeringOutage, size(last_end.since(faults_end))));
+        impacts.insert(ImpactKind::LingeringOutage, size(last_end.since(faults_end)));
     }
     impacts
-}
-
-fn lost_writes(trial: &LoggedTrial) -> Option<u64> {
-    Some(trial.result.report.harm().lost_writes).filter(|&lost| lost > 0)
 }

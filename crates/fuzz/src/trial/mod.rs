@@ -107,6 +107,7 @@ pub(crate) struct LoggedTrial {
     pub(crate) has_lasting_fault: bool,
     /// The time at which a fault last began or ended.
     pub(crate) last_fault_at: Time,
+    pub(crate) last_promotion_at: Option<Time>,
     /// Whether a redis-cli has not finished by the end. Only a search of failure domains sets this.
     pub(crate) has_cli_hang: bool,
     pub(crate) unsynced_replica: Option<UnsyncedReplica>,
@@ -297,6 +298,7 @@ struct TrialObserver {
     log: EventLog,
     last_fault_at: Time,
     last_record_at: Time,
+    last_promotion_at: Option<Time>,
     has_dropped_replica: bool,
     /// The nodes that have exited and not started again.
     stopped_at: BTreeMap<NodeNo, Time>,
@@ -355,6 +357,9 @@ impl Observer for TrialObserver {
             RecordPayload::Notice { notice: Notice::OutputLimitExceeded { .. }, .. } => {
                 self.has_dropped_replica = true;
             }
+            RecordPayload::Notice { notice: Notice::Promoted { .. }, .. } => {
+                self.last_promotion_at = Some(record.at);
+            }
             RecordPayload::Exited { node, .. } => {
                 self.stopped_at.insert(node, record.at);
             }
@@ -407,7 +412,15 @@ fn build_logged_trial(
     promises: PromiseLog<'_>,
 ) -> LoggedTrial {
     let (majority_downtime, recovery) = observer.judge(plan, finished.world.now());
-    let TrialObserver { coverage, log, last_fault_at, stopped_at, identity_lost_at, .. } = observer;
+    let TrialObserver {
+        coverage,
+        log,
+        last_fault_at,
+        last_promotion_at,
+        stopped_at,
+        identity_lost_at,
+        ..
+    } = observer;
     let mut losses = stopped_at.into_values().chain(identity_lost_at);
     let has_lasting_fault = losses.any(|at| Some(at) >= promises.setup_end)
         || WorldView(&finished.world).paths().impaired().next().is_some();
@@ -433,6 +446,7 @@ fn build_logged_trial(
         recovery,
         has_lasting_fault,
         last_fault_at,
+        last_promotion_at,
         has_cli_hang: false,
         unsynced_replica: UnsyncedReplica::first_in(&finished.world),
     }

@@ -485,6 +485,10 @@ impl ElectionHistory {
             {
                 cluster.fire(Trigger::UnsyncedPromotionWithoutRival, node);
             }
+            if trigger == Trigger::UnsyncedPromotionAfterDemotion && cluster.has_changed_shard(node)
+            {
+                cluster.fire(Trigger::UnsyncedPromotionInOtherShard, node);
+            }
         }
         if let Some(old_master) = cluster.view.named(replaced)
             && has_stale_epoch_of(cluster, node, old_master)

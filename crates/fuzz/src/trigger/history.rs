@@ -167,6 +167,11 @@ impl DetectorContext {
         self.node(node).shards.last().copied().unwrap_or(node)
     }
 
+    /// Returns true if the last master that `node` began to follow is in another shard than `node` was.
+    pub(super) fn has_changed_shard(&self, node: NodeNo) -> bool {
+        self.node(node).shards.last_chunk().is_some_and(|[before, now]| before != now)
+    }
+
     /// Returns the other replicas in the shard of `node`, including those that are down.
     pub(super) fn siblings(&self, node: NodeNo) -> Vec<NodeNo> {
         let is_sibling = |&other: &NodeNo| {

@@ -260,4 +260,7 @@ pub(crate) enum IssueTrigger {
     /// A node adds the ID that it had before a reset as a peer, at its own address.
     #[serde(rename = "knows-own-former-id")]
     AddsOwnFormerId,
+    /// A former master is promoted in another shard, which it has joined without syncing.
+    #[serde(rename = "promoted-since-emptied")]
+    UnsyncedPromotionInOtherShard,
 }

@@ -230,7 +230,7 @@ fn help_finds_every_scenario_key() {
 #[test]
 fn help_explains_the_capitals_of_reports() {
     let project = Project::with(&[]);
-    let words = "EXPOSED LOSES OUTAGE STAYS PASSED FAILED UNDECIDED NEW REGRESSION CHANGED DIFFERS LOST NO \
+    let words = "EXPOSED LOSES OUTAGE STAYS PASSED FAILED PARTIAL UNDECIDED NEW REGRESSION CHANGED DIFFERS LOST NO \
                  STALLS UNCERTAIN UNMET";
     for word in sample(2, words.split(' ')) {
         project.sim(&format!("help {word}")).assert(0, &["Glossary", word]);

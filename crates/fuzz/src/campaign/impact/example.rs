@@ -4,13 +4,14 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::promises::AVAILABILITY_PROMISE;
-use crate::campaign::script::unshrunk_case;
-use crate::campaign::{Campaign, Finding};
+use crate::campaign::Campaign;
 use crate::causes::{self, ViolationCause};
 use crate::shrink;
-use crate::trial::impact::{ENDLESS, ImpactKind};
+use crate::trial::impact::{self, ENDLESS, ImpactKind};
 use crate::trial::signature::Signature;
 use crate::trial::{self, promise};
+use sim_analysis::trace::OutageReason;
+use sim_analysis::trace::format::DisplayNames;
 use sim_core::{Seed, Time};
 use sim_engine::Invariant;
 use sim_scenario::plan::Plan;
@@ -29,8 +30,17 @@ pub(crate) struct ImpactExample {
     /// A sentence on the cause.
     pub(crate) reason: Option<String>,
     pub(crate) verdict: ExampleVerdict,
-    /// A change with which `promise` holds in this scenario, with every seed that was tried.
+    /// A change that ends the harm in this scenario.
     pub(crate) remedy: Option<String>,
+    #[serde(default)]
+    pub(crate) remedy_effect: Option<RemedyEffect>,
+}
+
+/// The result of rerunning the test cases that have one kind of harm.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RemedyEffect {
+    pub(crate) tried: u64,
+    pub(crate) remaining: u64,
 }
 
 /// Whether Redis intends the harm.
@@ -45,88 +55,103 @@ pub(crate) enum ExampleVerdict {
     },
 }
 
-/// An example that lacks its reason and its remedy.
+/// An example that lacks its remedy, and any reason that takes a replay.
 pub(crate) struct UnexplainedExample {
     pub(crate) example: ImpactExample,
-    /// The failure of the example's promise, if it has one.
-    pub(crate) finding: Option<Finding>,
+    pub(crate) file: ScenarioFile,
     pub(crate) setup_end: Time,
 }
 
+/// A test case that is reduced to the faults which one kind of harm needs.
+struct ShrunkSchedule {
+    kind: ImpactKind,
+    file: ScenarioFile,
+    setup_end: Time,
+}
+
 impl Campaign {
-    /// Returns the shrunk scenario of an example, or `None` if the test case lacks that harm.
+    /// Returns the shrunk scenario of an example, or `None` if the test case lacks the harm that has
+    /// this name.
     #[must_use]
-    pub fn example_scenario(&self, kind: ImpactKind, seed: Seed) -> Option<ScenarioFile> {
-        let (file, setup_end) = self.shrunk_schedule(kind, seed)?;
-        let size = kind.size_in(&trial::load(&file).ok()?, setup_end)?;
-        Some(self.with_failing_promise(file, kind, size).0)
+    pub fn example_scenario(&self, name: &str, seed: Seed) -> Option<ScenarioFile> {
+        let ShrunkSchedule { kind, file, setup_end } = self.shrunk_schedule(name, seed)?;
+        let size = *impact::run_and_measure(&trial::load(&file).ok()?, setup_end).get(&kind)?;
+        Some(self.with_failing_promise(file, &kind, size).0)
     }
 
-    pub(crate) fn impact_example(
-        &self,
-        kind: ImpactKind,
-        seed: Seed,
-    ) -> Option<UnexplainedExample> {
-        let (file, setup_end) = self.shrunk_schedule(kind, seed)?;
+    pub(crate) fn impact_example(&self, name: &str, seed: Seed) -> Option<UnexplainedExample> {
+        let ShrunkSchedule { kind, file, setup_end } = self.shrunk_schedule(name, seed)?;
         let plan = trial::load(&file).ok()?;
         let run = trial::run_case_with_service(&promise::without_checks(&plan));
-        let size = kind.size_in_run(&plan, &run, setup_end)?;
+        let size = *impact::measure(&plan, &run, setup_end).get(&kind)?;
 
-        let invariant = if kind == ImpactKind::LostWrites {
-            Invariant::Durability
-        } else {
-            Invariant::Availability
+        let names = DisplayNames::with_prefix(&plan.roster);
+        let reason = match kind {
+            ImpactKind::Endless(_) => {
+                Some(OutageReason::describe_all(&run.recovery.reasons, &names))
+            }
+            ImpactKind::ResyncLoop => run.recovery.resync_loops.first().map(|overflow| {
+                format!(
+                    "{} cannot sync, because {}.",
+                    names.name(overflow.replica),
+                    overflow.describe(&names)
+                )
+            }),
+            _ => None,
         };
-        let violation =
-            run.result.violations.iter().find(|signature| signature.violates(invariant));
-        let verdict = violation.map_or(ExampleVerdict::Allowed, |signature| {
-            ExampleVerdict::Violation { invariant, cause: causes::classify(&plan, signature) }
+
+        let invariant = match kind {
+            ImpactKind::LostWrites => Some(Invariant::Durability),
+            ImpactKind::ResyncLoop => None,
+            _ => Some(Invariant::Availability),
+        };
+        let verdict = invariant.and_then(|invariant| {
+            let violation = run.result.violations.iter().find(|it| it.violates(invariant))?;
+            Some(ExampleVerdict::Violation { invariant, cause: causes::classify(&plan, violation) })
         });
 
-        let (file, promise) = self.with_failing_promise(file, kind, size);
-        let finding = promise.as_deref().map(|promise| {
-            let shrunk = unshrunk_case(&file, &run.result.report);
-            Finding::new(&Signature::of_promise(promise), seed, &shrunk)
-        });
-        let scenario = trial::text(&file);
+        let (file, promise) = self.with_failing_promise(file, &kind, size);
         let example = ImpactExample {
             seed: seed.0,
-            scenario,
+            scenario: trial::text(&file),
             size,
             promise,
-            reason: None,
-            verdict,
+            reason,
+            verdict: verdict.unwrap_or(ExampleVerdict::Allowed),
             remedy: None,
+            remedy_effect: None,
         };
-        Some(UnexplainedExample { example, finding, setup_end })
+        Some(UnexplainedExample { example, file, setup_end })
     }
 
-    /// Returns the shrunk test case, and the time at which its setup ends.
-    fn shrunk_schedule(&self, kind: ImpactKind, seed: Seed) -> Option<(ScenarioFile, Time)> {
+    fn shrunk_schedule(&self, name: &str, seed: Seed) -> Option<ShrunkSchedule> {
         let file = self.generate_case(seed);
         let plan = promise::without_checks(&trial::load(&file).ok()?);
         let run = trial::run_case_with_service(&plan);
         let setup_end = run.setup_end.unwrap_or(Time::ZERO);
-        let original = kind.size_in_run(&plan, &run, setup_end)?;
+        let impacts = impact::measure(&plan, &run, setup_end);
+        let (kind, original) = impacts.into_iter().find(|(kind, _)| kind.name() == name)?;
 
         // An outage would otherwise shrink to the blink that any restart has.
         let timeout = self.base.as_ref()?.timeout();
         let least = if kind == ImpactKind::Outage { original.min(timeout.as_millis()) } else { 1 };
         // An example must not be worse than the worst test case.
         let sizes = least..=original;
-        let is_accepted =
-            |plan: &Plan| kind.size_in(plan, setup_end).is_some_and(|size| sizes.contains(&size));
-        Some((shrink::shrink_faults(&file, timeout, &is_accepted), setup_end))
+        let is_accepted = |plan: &Plan| {
+            impact::run_and_measure(plan, setup_end).get(&kind).is_some_and(|it| sizes.contains(it))
+        };
+        let file = shrink::shrink_faults(&file, timeout, &is_accepted);
+        Some(ShrunkSchedule { kind, file, setup_end })
     }
 
     /// Replaces the check of the invariants with a promise that fails for the harm, if there is one.
     fn with_failing_promise(
         &self,
         mut file: ScenarioFile,
-        kind: ImpactKind,
+        kind: &ImpactKind,
         size: u64,
     ) -> (ScenarioFile, Option<String>) {
-        file.title = Some(Located::new(format!("Example of {}", kind.name().replace('-', " "))));
+        file.title = Some(Located::new(format!("Example {}", kind.name())));
         file.script.value.steps.pop();
 
         let workloads = file.workload.iter().map(|workload| &workload.value.name.value);
@@ -137,6 +162,7 @@ impl Campaign {
             ImpactKind::LostWrites => {
                 workloads.map(|name| format!("expect workload {name} lost = 0")).collect()
             }
+            ImpactKind::ResyncLoop => Vec::new(),
             _ if size == ENDLESS => vec![AVAILABILITY_PROMISE.to_owned()],
             _ => limits
                 .flat_map(|limit| {
