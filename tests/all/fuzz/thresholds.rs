@@ -19,7 +19,7 @@ const CLUSTERS: [(u32, u32, &str); 10] = [
     (3, 1, "config.requirepass = 'x'\nconfig.masterauth = 'x'\ndata.size = '2gb'"),
 ];
 
-/// Returns the number of 20 fresh seeds in which a cut of `nodes` causes a failover or an outage.
+/// Returns the number of 40 fresh seeds in which a cut of `nodes` causes a failover or an outage.
 fn harmful_runs(project: &Project, cluster: &str, nodes: &str, millis: f64) -> usize {
     let cut = format!("partition {nodes} | rest for {millis:.0}ms");
     let wait = format!("wait {:.0}ms", 2.0 * millis + 5_000.0);
@@ -28,13 +28,13 @@ fn harmful_runs(project: &Project, cluster: &str, nodes: &str, millis: f64) -> u
         &format!("{cluster}\nscript.steps = ['wait 5s..35s', '{cut}', '{wait}']"),
     );
     let sweep =
-        "sweep cut.toml --seeds 500..519 --measure failovers,slot-seconds --format csv -j 1";
+        "sweep cut.toml --seeds 500..539 --measure failovers,slot-seconds --format csv -j 1";
     let csv = project.sim(sweep).assert(0, &[]).stdout.clone();
 
     let runs = csv.lines().filter(|line| line.starts_with("run,"));
     let harms =
         Vec::from_iter(runs.map(|run| run.rsplit(',').take(2).any(|it| it.parse() != Ok(0.0))));
-    assert_eq!(harms.len(), 20, "{csv}");
+    assert_eq!(harms.len(), 40, "{csv}");
     harms.into_iter().filter(|&is_harmful| is_harmful).count()
 }
 
@@ -67,8 +67,8 @@ fn a_sweep_confirms_each_threshold_within_a_tenth() {
             assert!(harmful(low * 0.9) <= outliers, "{threshold} of {cluster}");
             let Some(high) = threshold["harmful_ms"].as_f64() else { continue };
             assert!(harmful(low * 1.1) > 0, "{threshold} of {cluster}");
-            assert!(harmful(high * 0.9) < 20, "{threshold} of {cluster}");
-            assert_eq!(harmful(high * 1.1), 20, "{threshold} of {cluster}");
+            assert!(harmful(high * 0.9) < 40, "{threshold} of {cluster}");
+            assert_eq!(harmful(high * 1.1), 40, "{threshold} of {cluster}");
         }
     }
 }

@@ -1,6 +1,5 @@
 //! Laws that hold for random clusters and faults, and that need no right answer.
 
-use rayon::prelude::*;
 use sim_advice::whatif::{FaultOutcome, Prediction, TargetKind, WhatifQuestion};
 use sim_analysis::placement::Layout;
 use sim_analysis::trace::{Outage, Trace};
@@ -18,11 +17,11 @@ const TIMEOUT: &str = "config.cluster-node-timeout=1000";
 /// A trial also writes keys of its own, which shifts the messages of its run a little.
 const JITTER: Span = Span::millis(20);
 
-fn for_random_clusters(count: u64, check: impl Fn(&RandomCluster, &mut SmallRngStream) + Sync) {
-    (0..count).into_par_iter().for_each(|number| {
+fn for_random_clusters(count: u64, check: impl Fn(&RandomCluster, &mut SmallRngStream)) {
+    for number in 0..count {
         let mut rng = Seed(7_000 + number).small_stream(RngPurpose::TestCase, 0, 0);
         check(&random_cluster(&mut rng), &mut rng);
-    });
+    }
 }
 
 /// Returns a fault, and often also a cut between two nodes that outlasts it.

@@ -155,7 +155,9 @@ impl ActivityMonitor {
         if !self.terminating.is_empty() {
             return None;
         }
-        let is_quiescent = now.since(self.last_event.max(idle_since)) >= QUIESCENT_FOR
+        // An outdated message can still cause an outage.
+        let idle_since = idle_since.max(simulation.world.last_resend_at());
+        let is_quiescent = now >= self.last_event.max(idle_since) + QUIESCENT_FOR
             && simulation.is_quiescent_ignoring_workloads()
             && !awaits_pong(&simulation.world);
         if !is_quiescent && now < self.next_check {

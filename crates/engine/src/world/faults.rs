@@ -1,8 +1,7 @@
 //! Process, clock and network faults.
 
 use crate::network::graph::Delay;
-use crate::network::{NodeNo, Retransmission, Site};
-use crate::world::event::LinkEvent;
+use crate::network::{NodeNo, Site};
 use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::{BusyState, ProcessInput, RunningProcess};
 use crate::world::observe::Fault;
@@ -296,9 +295,7 @@ impl<P: Program> World<P> {
     pub(super) fn apply_network_fault(&mut self, fault: &Fault) {
         self.begin_fault(fault);
         let resends = self.network.change_paths(self.now, |paths| fault.change_paths(paths));
-        for Retransmission { link, at, since } in resends {
-            self.schedule_at(link, at, LinkEvent::Resend(since));
-        }
+        self.schedule_resends(resends);
         self.arm_keepalives();
     }
 }

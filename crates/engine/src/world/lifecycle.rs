@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use crate::network::NodeNo;
 use crate::network::message::Message;
 use crate::network::ports::PortService;
-use crate::network::{NodeNo, Retransmission};
-use crate::world::LinkEvent;
 use crate::world::data::DropCause;
 use crate::world::disk::{DiskConfig, DurationModel, VirtualDisk};
 use crate::world::event::{Incarnation, ProcessTimer, WorldEvent};
@@ -132,9 +131,8 @@ impl<P: Program> World<P> {
     /// Closes the ports of the previous process, powers the machine on and claims its address.
     fn prepare_network_for_boot(&mut self, node: NodeNo) {
         self.close_ports(node);
-        for Retransmission { link, at, since } in self.network.power_on(self.now, node) {
-            self.schedule_at(link, at, LinkEvent::Resend(since));
-        }
+        let resends = self.network.power_on(self.now, node);
+        self.schedule_resends(resends);
         self.claim_address(node);
     }
 

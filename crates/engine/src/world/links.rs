@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use crate::network::connection::EndState;
 use crate::network::message::{LinkKind, Message};
 use crate::network::nagle::LoopIteration;
-use crate::network::{ConnectOutcome, ConnectRequest, NodeNo, SendOutcome, Site};
+use crate::network::{ConnectOutcome, ConnectRequest, NodeNo, Retransmission, SendOutcome, Site};
 use crate::world::event::LinkEvent;
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::ProcessInput;
@@ -210,6 +210,20 @@ impl<P: Program> World<P> {
         while let Some((by, message)) = self.network.next_held(&mut waiting) {
             self.transmit_with_cause(by, from, message);
         }
+    }
+
+    pub(super) fn schedule_resends(&mut self, resends: Vec<Retransmission>) {
+        for Retransmission { link, at, since } in resends {
+            self.schedule_at(link, at, LinkEvent::Resend(since));
+            self.last_resend_at = self.last_resend_at.max(at);
+        }
+    }
+
+    /// Returns the time by which TCP has resent all that the faults so far have held back. Even a
+    /// closed connection delivers its old messages then.
+    #[must_use]
+    pub fn last_resend_at(&self) -> Time {
+        self.last_resend_at
     }
 
     /// Handles a retransmission timer. This does nothing if the path has been cut again. In that

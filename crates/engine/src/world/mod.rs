@@ -127,6 +127,7 @@ pub struct World<P: Program = Node> {
     queue: Queue<ScheduledEvent>,
     ticks: TickQueue<NextTick>,
     refusals: Refusals,
+    last_resend_at: Time,
     parking: parking::ParkingState,
 
     //
@@ -223,6 +224,7 @@ impl<P: Program> World<P> {
             queue: Queue::default(),
             ticks: TickQueue::default(),
             refusals: Refusals::default(),
+            last_resend_at: Time::ZERO,
             parking: parking::ParkingState::Off,
             network,
             machines,
