@@ -129,7 +129,10 @@ pub(super) fn exit_status(status: CampaignStatus, run: &CampaignRun) -> CliResul
             exit_code: INCOMPLETE_EXIT_CODE,
         });
     }
+    exit_status_of(status)
+}
 
+pub(super) fn exit_status_of(status: CampaignStatus) -> CliResult {
     match status {
         CampaignStatus::BrokenPromise
         | CampaignStatus::HarmfulScript

@@ -1,10 +1,13 @@
 //! `sim fuzz --vary`, which runs the same schedules on each variant of a cluster.
 
 use std::io;
+use std::iter::zip;
 use std::sync::Arc;
 
 use crate::cli::args::{FuzzFormat, SearchArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
+use crate::cli::fuzz::on_server::check_completed;
+use crate::cli::fuzz::results::exit_status_of;
 use crate::cli::fuzz::{campaign, default_case_count, panics, run_to_end, show, status};
 use crate::cli::jobs;
 use crate::cli::load::hide_in_overrides;
@@ -12,10 +15,10 @@ use crate::cli::progress::{Progress, note_slow_build};
 use crate::cli::signal::Signals;
 use crate::cli::vary::parse_vary;
 use sim_core::Seed;
-use sim_fuzz::Variants;
 use sim_fuzz::report::variants::{VariantReport, parse_case_id};
 use sim_fuzz::report::{ReplayCommand, replay};
 use sim_fuzz::trial::PhaseProgress;
+use sim_fuzz::{CampaignStatus, Variants};
 
 /// More columns do not fit on a screen.
 const VARIANTS_MAX: usize = 8;
@@ -65,10 +68,14 @@ pub(super) fn run(args: &SearchArgs, vary: &str, out: &mut dyn io::Write) -> Cli
     }
     out.flush()?;
 
-    if results.iter().any(|variant| variant.breaks_promise()) {
+    let statuses = Vec::from_iter(zip(&results, campaigns).map(|(it, own)| it.status(own)));
+    if statuses.contains(&CampaignStatus::BrokenPromise) {
         return Ok(ExitStatus::Failure);
     }
-    results.iter().try_for_each(|variant| super::on_server::check_completed(&variant.stats))?;
+    for (variant, status) in zip(&results, statuses) {
+        check_completed(&variant.stats)?;
+        exit_status_of(status)?;
+    }
     Ok(ExitStatus::Success)
 }
 
@@ -105,7 +112,7 @@ fn load(args: &SearchArgs, settings: &[String]) -> CliResult<Variants> {
         .map_err(|error| CliError::usage("cannot compare these variants", &error.to_string()))
 }
 
-/// Prints a test case. A seed without the number of a variant stands for the first.
+/// Prints the test case with an ID such as `42:2`. A plain seed selects the first variant.
 fn print_case(variants: &Variants, id: &str, out: &mut dyn io::Write) -> CliResult {
     let case = parse_case_id(id).or_else(|| Some((id.parse().ok()?, 0)));
     let Some((seed, campaign)) =

@@ -84,7 +84,10 @@ fn the_answer_does_not_depend_on_jobs_or_shards() {
     let shard =
         |index| project.sim(&format!("{SEARCH} --shard {index}/2 --out part{index}")).stdout;
     let shards = [0, 1].map(shard).concat();
-    assert!(shards.contains("Remedies were not tried") && !shards.contains("Remedy:"), "{shards}");
+    assert!(
+        shards.contains("Remedies for the promise were not tried") && !shards.contains("Remedy:"),
+        "{shards}"
+    );
     assert_eq!(records(&project, "fuzz merge part0", 4).last().unwrap()["complete"], false);
 
     let merged = project.sim("fuzz merge part1 part0 --out hunt3").stdout;

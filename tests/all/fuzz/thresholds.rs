@@ -72,3 +72,29 @@ fn a_sweep_confirms_each_threshold_within_a_tenth() {
         }
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_cut_that_starts_a_resync_loop_is_not_harmless() {
+    let replica_cut = |size: &str| {
+        let cluster = format!(
+            "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}
+            data = {{ size = '{size}', writes = '40mb/s' }}"
+        );
+        let profile = "faults = ['partition']\nsteps = 1\ntime-scales = ['1ms']\nclients = 0";
+        let project = Project::with(&[("a.toml", &cluster), ("p.toml", profile)]);
+        let stdout = project.sim("fuzz a.toml --profile p.toml --seeds 0..74 --format json").stdout;
+        let summary: Value = serde_json::from_str(stdout.lines().last().unwrap()).unwrap();
+        let mut thresholds = summary["thresholds"].as_array().unwrap().iter();
+        thresholds.find(|threshold| threshold["fault"] == "replica-cut").unwrap().clone()
+    };
+
+    // The writes fill the replica's 256 MB output buffer in 6.4 s. TCP's backoff lets a 4 s cut do so.
+    let large = replica_cut("20gb");
+    assert!(large["harmless_ms"].as_u64().is_some_and(|millis| millis < 4_000), "{large}");
+    assert!(large["harmful_ms"].as_u64().is_some_and(|millis| millis <= 6_400), "{large}");
+    assert_eq!((&large["resync_loop"], &large["outage"]), (&true.into(), &false.into()));
+
+    let small = replica_cut("10mb");
+    assert_eq!(small["harmless_ms"], small["longest_tried_ms"], "{small}");
+}

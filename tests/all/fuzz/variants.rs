@@ -112,6 +112,30 @@ fn a_variant_that_breaks_a_promise_fails_the_command() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn an_untested_promise_has_the_exit_code_of_a_separate_search() {
+    let project = project("script.steps = ['expect slots are served']");
+    project.write("p.toml", "faults = ['partition']\nsteps = 1\npermanent-cuts = 100");
+    for vary in ["", " --vary config.cluster-node-timeout=1000,2000"] {
+        let finished = project.sim(&format!("fuzz a.toml --profile p.toml --seeds 0..2{vary}"));
+        finished.assert(4, &["no test case could check one of the promises"]);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_script_that_fails_in_one_variant_fails_the_command() {
+    let project = project("script.steps = ['kill 7000', 'wait 10s', 'expect slots are served']");
+    let compare = |values| {
+        unwrapped(project.sim(&format!(
+            "fuzz a.toml --profile partitions --seeds 0..3 --vary config.cluster-node-timeout={values}"
+        )))
+    };
+    compare("1000,15000").assert(1, &["The script as written ok FAILS"]);
+    compare("1000,2000").assert(0, &["The script as written ok ok"]);
+}
+
+#[test]
 fn invalid_comparisons_are_refused() {
     let project = project("");
     for (options, error) in [

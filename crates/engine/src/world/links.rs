@@ -219,8 +219,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Returns the time by which TCP has resent all that the faults so far have held back. Even a
-    /// closed connection delivers its old messages then.
+    /// Returns the time of the last scheduled TCP retransmission. Until then, stale messages can still
+    /// arrive, even on a connection that the sender has closed.
     #[must_use]
     pub fn last_resend_at(&self) -> Time {
         self.last_resend_at

@@ -25,6 +25,12 @@ pub(crate) enum ScriptResult {
     Failed(Signature),
 }
 
+impl ScriptResult {
+    pub(crate) fn of(failure: Option<&Finding>) -> ScriptResult {
+        failure.map_or(ScriptResult::Passed, |it| ScriptResult::Failed(it.signature.clone()))
+    }
+}
+
 impl Campaign {
     /// Returns the base scenario with its own script, unless that is only a list of promises.
     #[must_use]

@@ -8,7 +8,9 @@ use crate::base::BaseScenario;
 use crate::base::topology::Topology;
 use crate::campaign::Campaign;
 use crate::campaign::impact::Thresholds;
+use crate::campaign::script::{ScriptResult, script_failure};
 use crate::campaign::stats::CampaignStats;
+use crate::campaign::verdict::{CampaignStatus, CampaignVerdict, FailOn};
 use crate::faults::kind::FaultKind;
 use crate::trial::PhaseProgress;
 use crate::trial::impact::ImpactKind;
@@ -16,7 +18,7 @@ use sim_core::Seed;
 use sim_engine::NodeNo;
 use sim_scenario::diagnostic::Rejected;
 
-/// Two figures count as equal unless they differ by more than one part in this many.
+/// Differences of up to a tenth are ignored, because timing jitter alone causes them.
 const TOLERANCE_DIVISOR: u64 = 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -27,18 +29,20 @@ pub enum InvalidVariants {
     NoCommonFault,
 }
 
-/// Campaigns whose test cases differ only in the settings of the cluster.
+/// One campaign per value of `--vary`. All of them run the same fault schedules.
 #[derive(Debug)]
 pub struct Variants {
     pub campaigns: Vec<Campaign>,
 }
 
 /// The results of one variant.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct VariantResults {
     pub stats: CampaignStats,
     /// The harm of each test case, in the order of the seeds.
     pub(crate) cases: Vec<CaseImpact>,
+    /// The result of the scenario's own script, if it has one.
+    pub(crate) script: Option<ScriptResult>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,7 +61,7 @@ pub(crate) struct Shift {
 }
 
 impl Variants {
-    /// Makes random searches of scenarios generate the schedules of the first, as far as all have its nodes.
+    /// Makes all campaigns generate the same schedules, which target only the nodes that all of them have.
     ///
     /// # Errors
     /// Fails if no fault suits all of the variants.
@@ -111,15 +115,16 @@ fn run_variant(
             lost_writes: size(ImpactKind::LostWrites).unwrap_or(0),
             outage: size(ImpactKind::Outage).unwrap_or(0),
         };
-        Ok::<_, Box<Rejected>>(VariantResults { stats, cases: vec![case] })
+        Ok::<_, Box<Rejected>>(VariantResults { stats, cases: vec![case], script: None })
     };
-    let empty = || VariantResults { stats: CampaignStats::default(), cases: Vec::new() };
+    let empty = VariantResults::default;
     let mut results = seeds.par_iter().map(run_case).try_reduce(empty, |mut total, more| {
         total.stats.merge(&more.stats);
         total.cases.extend(more.cases);
         Ok(total)
     })?;
 
+    results.script = campaign.script().map(|file| ScriptResult::of(script_failure(&file).as_ref()));
     let threshold_seeds = Thresholds::seeds_for(seeds.len() as u64);
     results.stats.impact.get_or_insert_default().thresholds =
         threshold_seeds.and_then(|seeds| campaign.thresholds(seeds));
@@ -142,14 +147,17 @@ impl VariantResults {
         shift
     }
 
+    /// Returns the status that a separate search of `campaign` has with `--fail-on harm`.
     #[must_use]
-    pub fn breaks_promise(&self) -> bool {
-        self.stats.failed_expectations > 0
+    pub fn status(&self, campaign: &Campaign) -> CampaignStatus {
+        let mut verdict = CampaignVerdict::of(campaign, &self.stats, self.script.clone());
+        verdict.fail_on = FailOn::Harm;
+        verdict.status(&self.stats, &[])
     }
 }
 
-/// Returns the first cluster without the nodes, hosts and zones that another lacks. Its times are the
-/// longest of all.
+/// Returns the cluster for which schedules are generated. It has the nodes, hosts and zones that are
+/// common to all variants, and their longest node timeout and restart time.
 fn shared_base(bases: &[&BaseScenario]) -> Option<BaseScenario> {
     let first = *bases.first()?;
     let members = Vec::from_iter(bases.iter().map(|base| base.topology.nodes()));

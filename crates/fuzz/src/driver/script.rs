@@ -48,9 +48,8 @@ impl CampaignRun {
         if self.token.is_cancelled() {
             return Ok(());
         }
-        self.state.script = Some(ScriptResult::Passed);
+        self.state.script = Some(ScriptResult::of(failure.as_ref()));
         if let Some(finding) = failure {
-            self.state.script = Some(ScriptResult::Failed(finding.signature.clone()));
             self.state.shrink_cache.shrunk.insert(finding.failing_case(), Some(finding.shrunk));
         }
         Ok(())

@@ -5,7 +5,7 @@
 use crate::faults::cut::{paths, two_way_cut};
 use crate::generate::schedule::{ACTION_GAP, ScheduleBuilder};
 use crate::generate::{chance, one_in, pick};
-use crate::profile::NORMAL_FAULT_TIMEOUTS_MAX;
+use crate::profile::NORMAL_FAULT_UNITS_MAX;
 use sim_core::{SmallRngStream, Span, majority};
 use sim_engine::Fault;
 use sim_scenario::argv;
@@ -59,7 +59,7 @@ impl ScheduleBuilder<'_> {
                 continue;
             }
 
-            let low = self.scale.unit.times(NORMAL_FAULT_TIMEOUTS_MAX.into());
+            let low = self.scale.unit.times(NORMAL_FAULT_UNITS_MAX.into());
             let high = self.scale.unit.times(longest.into());
             let new_duration = whole_millis(rng.span(low, high)).max(old_duration);
 

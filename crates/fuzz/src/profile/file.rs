@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::TIMEOUT_MAX;
 use crate::faults::kind::FaultKind;
 use crate::profile::settings::{self, SettingTable};
-use crate::profile::{GENERATOR_REVISION, NORMAL_FAULT_TIMEOUTS_MAX, Profile};
+use crate::profile::{GENERATOR_REVISION, NORMAL_FAULT_UNITS_MAX, Profile};
 use crate::trial::change::RuleChange;
 use sim_core::{Span, Version};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
@@ -23,7 +23,7 @@ const CLIENTS_MAX: u64 = 100;
 const WEIGHT_MAX: u64 = 1_000;
 const PERMANENT_KILLS_MAX: u64 = 100;
 /// The maximum duration of a cut, in units of the time scale.
-const CUT_TIMEOUTS_MAX: u64 = 300;
+const CUT_UNITS_MAX: u64 = 300;
 /// The maximum quiet period, which is far longer than any recovery.
 const QUIET_PERIOD_MAX: Span = Span::secs(3_600);
 
@@ -253,13 +253,13 @@ impl ProfileReader<'_> {
     }
 
     fn read_fault_shapes(&mut self, profile: &mut Profile, file: &ProfileFile) {
-        let shortest = NORMAL_FAULT_TIMEOUTS_MAX.into();
+        let shortest = NORMAL_FAULT_UNITS_MAX.into();
         self.read_percentage(&mut profile.long_cut_percent, file.long_cuts.as_ref());
         self.read_bounded_number(
             &mut profile.longest_cut,
             file.longest_cut.as_ref(),
             shortest,
-            CUT_TIMEOUTS_MAX,
+            CUT_UNITS_MAX,
         );
         self.read_percentage(&mut profile.bridged_cut_percent, file.bridged_cuts.as_ref());
         self.read_percentage(&mut profile.permanent_cut_percent, file.permanent_cuts.as_ref());

@@ -21,7 +21,7 @@ use sim_scenario::diagnostic::Rejected;
 pub const GENERATOR_REVISION: u32 = 8;
 
 /// The longest ordinary fault, in units of the time scale.
-pub(crate) const NORMAL_FAULT_TIMEOUTS_MAX: u32 = 4;
+pub(crate) const NORMAL_FAULT_UNITS_MAX: u32 = 4;
 
 /// The parameters for generating test cases. All ranges are inclusive.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -45,7 +45,8 @@ impl Campaign {
     }
 }
 
-/// Another node timeout only moves the harm to other faults, which a comparison of variants shows.
+/// Returns true if `change` is worth trying for this harm. A different node timeout is not, because it
+/// only moves the harm to faults of another length.
 fn may_help(change: &Change, kind: &ImpactKind) -> bool {
     match (change, kind) {
         (Change::NodeTimeout(_) | Change::RefreshOnClusterdown, _) => false,

@@ -91,7 +91,10 @@ fn headline(report: &RemedyReport) -> String {
              {left} untried."
         ),
         RemedyVerdict::NotTried(skip_reason) => {
-            format!("Remedies were not tried: {}.", describe_skip_reason(*skip_reason))
+            format!(
+                "Remedies for the promise were not tried: {}.",
+                describe_skip_reason(*skip_reason)
+            )
         }
     }
 }

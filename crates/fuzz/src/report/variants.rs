@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::campaign::Campaign;
 use crate::campaign::impact::{ImpactCount, ImpactStats};
+use crate::campaign::script::ScriptResult;
 use crate::campaign::variants::{CaseImpact, Shift, VariantResults};
 use crate::report::ReplayCommand;
 use crate::report::impact::{self, describe_cluster, describe_schedules, format_size, thresholds};
@@ -30,7 +31,7 @@ fn case_id(seed: u64, index: usize) -> String {
     format!("{seed}:{}", index + 1)
 }
 
-/// Parses such an argument into the seed and the index of the variant.
+/// Parses an ID such as `42:2` into the seed and the index of the variant.
 #[must_use]
 pub fn parse_case_id(id: &str) -> Option<(u64, usize)> {
     let (seed, number) = id.split_once(':')?;
@@ -38,7 +39,7 @@ pub fn parse_case_id(id: &str) -> Option<(u64, usize)> {
 }
 
 impl VariantReport<'_> {
-    /// Writes what each variant changes, and the table.
+    /// Writes a summary of each variant against the first, and then the table.
     ///
     /// # Errors
     /// Fails if writing to `out` fails.
@@ -54,6 +55,10 @@ impl VariantReport<'_> {
         let mut columns = vec![Column::right(0).gap(3); 1 + self.values.len()];
         columns[0] = Column::left(0);
         let mut rows = vec![self.row(self.key, |index| self.values[index].clone())];
+        if self.results.iter().any(|results| results.script.is_some()) {
+            let outcome = |index| if self.script_fails(index) { "FAILS" } else { "ok" }.to_owned();
+            rows.push(self.row("The script as written", outcome));
+        }
         rows.extend(self.threshold_rows());
         rows.extend(self.count_rows());
         let rows = Vec::from_iter(
@@ -93,6 +98,7 @@ impl VariantReport<'_> {
                 "impact": impact::record(self.impact(index)),
                 "thresholds": self.impact(index).thresholds.as_ref().map(thresholds::records),
                 "promises": Value::from_iter(promises.map(|(step, count)| json!({ "step": step, "held": count.passed, "failed": count.failed }))),
+                "script_fails": self.script_fails(index),
                 "outages": shift(self.outage_shift(index)),
                 "losses": shift(self.loss_shift(index)),
                 "cases": Value::from_iter(results.cases.iter().map(case)),
@@ -103,6 +109,10 @@ impl VariantReport<'_> {
 
     fn impact(&self, index: usize) -> &ImpactStats {
         self.results[index].stats.impact.as_ref().expect("every variant measures the harm")
+    }
+
+    fn script_fails(&self, index: usize) -> bool {
+        matches!(self.results[index].script, Some(ScriptResult::Failed(_)))
     }
 
     fn outage_shift(&self, index: usize) -> Shift {
@@ -122,7 +132,7 @@ impl VariantReport<'_> {
         let outages = self.outage_shift(index);
         let losses = self.loss_shift(index);
         format!(
-            "{subject}, the outage is shorter in {} of {} and longer in {}. Fewer writes are lost in {}, and more in {}.",
+            "{subject}, the outage is shorter in {} of {} and longer in {}. Fewer writes are lost in {}, and more in {}. Differences of up to a tenth are ignored.",
             count(outages.better),
             plural(cases.len(), "schedule"),
             count(outages.worse),
@@ -156,7 +166,7 @@ impl VariantReport<'_> {
             rows.push(self.row(&label, |index| cell(index).unwrap_or_else(|| "-".to_owned())));
         }
         if !rows.is_empty() {
-            rows.insert(0, self.heading("One fault is harmless up to"));
+            rows.insert(0, self.heading(&format!("With {} seeds, harmless up to", most.seeds)));
         }
         rows
     }
@@ -170,6 +180,14 @@ impl VariantReport<'_> {
                 |index: usize| self.results[index].stats.promises.get(step).map(|it| it.failed);
             let label = format!("  fail `{}`", step.trim_start_matches("expect "));
             rows.push(self.row(&label, |index| failed(index).map(count).unwrap_or_default()));
+        }
+
+        let crashes = |index: usize| {
+            let violations = self.results[index].stats.violations.iter();
+            violations.filter(|(it, _)| it.is_crash()).map(|(_, cases)| cases.count).sum::<u64>()
+        };
+        if (0..self.values.len()).any(|index| crashes(index) > 0) {
+            rows.push(self.row("  server crashes", |index| count(crashes(index))));
         }
 
         let endless = |index| self.impact(index).counts.get(&ImpactKind::Outage);

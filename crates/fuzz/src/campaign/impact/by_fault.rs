@@ -10,12 +10,12 @@ use sim_core::Span;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Pattern, Step};
 
-/// A class of durations. Each finite one ends at four times the end of the one before.
+/// The index of a range of fault durations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct FaultLength(pub(crate) u32);
 
 impl FaultLength {
-    /// The ends of the classes, in seconds. Two more have the longer and the permanent faults.
+    /// The upper bounds of the classes, in seconds. Longer faults and permanent faults get one class each.
     pub(crate) const LIMITS: [u64; 5] = [1, 4, 16, 64, 256];
     pub(crate) const PERMANENT: FaultLength = FaultLength(FaultLength::LIMITS.len() as u32 + 1);
 

@@ -116,8 +116,8 @@ impl ImpactStats {
         kinds
     }
 
-    /// Returns the kinds whose examples the default report shows, if it has room: the most frequent
-    /// outage that never ends, and the worst of the others.
+    /// Returns the two worst kinds of harm, whose examples the default report shows. At most one of them
+    /// is an endless outage.
     pub(crate) fn leading_kinds(&self) -> Vec<&ImpactKind> {
         let mut kinds = self.kinds();
         kinds.dedup_by_key(|kind| kind.name());

@@ -20,7 +20,7 @@ use sim_scenario::step::{ProcessAction, Step, TimedStep};
 
 const SEEDS_MAX: u64 = 20;
 const SEEDS_MIN: u64 = 5;
-/// A search pays for one seed with this many test cases, so that the thresholds cost a fifth of it at most.
+/// The number of test cases per seed. It keeps the thresholds below a fifth of the search's CPU time.
 const CASES_PER_SEED: u64 = 15;
 /// The number of seeds from which the kind of harm is taken.
 const EFFECT_SEEDS: u64 = 3;
@@ -52,9 +52,11 @@ pub(crate) struct Threshold {
     pub(crate) fault: SingleFault,
     /// The longest duration that is harmless with every seed, if there is one.
     pub(crate) harmless_ms: Option<u64>,
-    /// The shortest duration that causes an outage with every seed, if there is one.
+    /// The shortest duration that does harm with every seed, if there is one.
     pub(crate) harmful_ms: Option<u64>,
-    /// The harm of a fault that lasts a quarter longer than that.
+    /// The effects of a fault that lasts a quarter longer than `harmful_ms`.
+    pub(crate) causes_outage: bool,
+    pub(crate) causes_resync_loop: bool,
     pub(crate) causes_failover: bool,
     pub(crate) stops_all_slots: bool,
     pub(crate) loses_writes: bool,
@@ -77,7 +79,7 @@ impl SingleFault {
         }
     }
 
-    /// Returns the groups of nodes that the fault can hit, one for each shard that has such a group.
+    /// Returns the nodes to target in each shard. Replica and shard cuts skip shards without a replica.
     fn targets(self, base: &BaseScenario) -> Vec<&[NodeNo]> {
         let shards = base.topology.shards.iter().filter(|shard| !shard.slots.is_empty());
         let target = |nodes: &'_ [NodeNo]| match self {
@@ -94,7 +96,7 @@ impl SingleFault {
 }
 
 impl Thresholds {
-    /// Returns the number of seeds for a search of `cases` test cases, unless that is too small.
+    /// Returns the number of seeds per threshold, or `None` if the search is too small to measure any.
     pub(crate) fn seeds_for(cases: u64) -> Option<u64> {
         Some((cases / CASES_PER_SEED).min(SEEDS_MAX)).filter(|&seeds| seeds >= SEEDS_MIN)
     }
@@ -151,10 +153,12 @@ struct ThresholdSearch<'a> {
 }
 
 impl ThresholdSearch<'_> {
-    /// Returns `None` if the scenario's script does not allow such a test case.
+    /// Returns `None` if the scenario does not allow the fault on one of its targets.
     fn run(&self, seeds: u64) -> Option<Threshold> {
         let durations = self.durations;
-        self.plan(0, SHORTEST)?;
+        for seed in 0..seeds {
+            self.plan(seed, *durations.last()?)?;
+        }
 
         // The durations before `low` are harmless with all seeds so far, and those from `high` on are harmful.
         let last = durations.len() - 1;
@@ -174,6 +178,8 @@ impl ThresholdSearch<'_> {
             fault: self.fault,
             harmless_ms: durations[..low].last().map(|duration| duration.as_millis()),
             harmful_ms: harmful.map(|duration| duration.as_millis()),
+            causes_outage: harmful.is_some(),
+            causes_resync_loop: harmful.is_some(),
             causes_failover: harmful.is_some(),
             stops_all_slots: harmful.is_some(),
             loses_writes: harmful.is_some(),
@@ -182,23 +188,26 @@ impl ThresholdSearch<'_> {
         let longer = harmful.map(|duration| Span(duration.0 + duration.0 / 4));
         for plan in (0..EFFECT_SEEDS).filter_map(|seed| self.plan(seed, longer?)) {
             let run = trial::run_case_with_service(&plan);
+            let impacts = impact::measure(&plan, &run, run.setup_end.unwrap_or(Time::ZERO));
             let downtime = run.majority_downtime.filter(|it| Some(it.to) > run.setup_end);
+            threshold.causes_outage &= impacts.contains_key(&ImpactKind::Outage);
+            threshold.causes_resync_loop &= impacts.contains_key(&ImpactKind::ResyncLoop);
             threshold.causes_failover &= run.last_promotion_at > run.setup_end;
             threshold.stops_all_slots &= downtime.slots().len() == SLOTS;
-            threshold.loses_writes &= run.result.report.harm().lost_writes > 0;
+            threshold.loses_writes &= impacts.contains_key(&ImpactKind::LostWrites);
         }
         Some(threshold)
     }
 
     fn is_harmful(&self, seed: u64, index: usize) -> bool {
-        let Some(mut plan) = self.plan(seed, self.durations[index]) else { return false };
+        let plan = self.plan(seed, self.durations[index]);
+        let mut plan = plan.expect("the same fault is valid with the longest duration");
         // Clients take most of the time, and no write is lost without an outage.
         plan.workloads.clear();
         plan.steps.retain(|planned| !planned.step.is_about_workload());
 
         let run = trial::run_case_with_service(&plan);
-        let impacts = impact::measure(&plan, &run, run.setup_end.unwrap_or(Time::ZERO));
-        impacts.contains_key(&ImpactKind::Outage)
+        !impact::measure(&plan, &run, run.setup_end.unwrap_or(Time::ZERO)).is_empty()
     }
 
     fn plan(&self, seed: u64, duration: Span) -> Option<Plan> {
@@ -219,8 +228,7 @@ impl ThresholdSearch<'_> {
     }
 }
 
-/// Returns the number of leading indices below `len` for which `holds` is true. The calls are few, and
-/// stay near the start if that number is small.
+/// Returns the number of leading indices below `len` for which `holds` is true, by exponential search.
 fn count_while(len: usize, holds: impl Fn(usize) -> bool) -> usize {
     let mut known = 0;
     let mut stride = 1;

@@ -96,7 +96,7 @@ fn describe_remedy(remedy: &str, effect: Option<RemedyEffect>, cases: u64) -> St
     };
     let all = if tried < cases { "the first" } else { "these" };
     let outcome = match remaining {
-        _ if tried == 1 => "it does not".to_owned(),
+        _ if tried == 1 => "this does not happen".to_owned(),
         0 => format!("none of {all} {tried} remains"),
         1 => format!("1 of {all} {tried} remains"),
         _ => format!("{remaining} of {all} {tried} remain"),

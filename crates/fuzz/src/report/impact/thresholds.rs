@@ -39,12 +39,14 @@ fn effect(threshold: &Threshold, all: &Thresholds) -> String {
         return if is_harmless { "" } else { "harms some seeds" }.to_owned();
     }
     let outage = match threshold {
-        Threshold { causes_failover: true, .. } => "failover",
-        Threshold { stops_all_slots: true, .. } => "all slots down",
-        _ => "outage",
+        Threshold { causes_failover: true, .. } => Some("failover"),
+        Threshold { stops_all_slots: true, .. } => Some("all slots down"),
+        Threshold { causes_outage: true, .. } => Some("outage"),
+        _ => None,
     };
-    let loss = if threshold.loses_writes { ", lost writes" } else { "" };
-    format!("{outage}{loss}")
+    let loss = threshold.loses_writes.then_some("lost writes");
+    let resync_loop = threshold.causes_resync_loop.then_some("resync loop");
+    Vec::from_iter([outage, loss, resync_loop].into_iter().flatten()).join(", ")
 }
 
 fn format_millis(millis: u64) -> String {
@@ -59,6 +61,8 @@ pub(in crate::report) fn records(thresholds: &Thresholds) -> Value {
             "harmless_ms": threshold.harmless_ms,
             "harmful_ms": threshold.harmful_ms,
             "longest_tried_ms": thresholds.longest_ms,
+            "outage": threshold.causes_outage,
+            "resync_loop": threshold.causes_resync_loop,
             "failover": threshold.causes_failover,
             "all_slots_down": threshold.stops_all_slots,
             "loses_writes": threshold.loses_writes,
