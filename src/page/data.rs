@@ -5,10 +5,13 @@ use serde::Serialize;
 use crate::page::clients::{ClientActivity, PageCommand, PageWriter};
 use crate::page::initial_state::{InitialPageState, initial_state};
 use crate::page::narration::{NarrationInput, PageNarration};
+use crate::page::node_facts;
 use crate::page::packing::PageHistory;
 use crate::page::reader::events;
+use crate::page::reshards::PageReshard;
 use crate::page::selection::ShownNodes;
 use crate::page::service::{self, PageOutcome, PageService};
+use crate::page::slot_changes::SlotSeries;
 use crate::page::write_outages;
 use crate::page::{PageLogEntry, PageRun, stalls};
 use sim_analysis::trace::Outage;
@@ -43,6 +46,8 @@ pub(crate) struct PageData<'a> {
     service: PageService,
     #[serde(flatten)]
     history: PageHistory<'a>,
+    slot_changes: Vec<SlotSeries>,
+    reshards: Vec<PageReshard>,
     narration: PageNarration,
     workloads: Vec<PageWorkload<'a>>,
     writers: Vec<PageWriter<'a>>,
@@ -53,7 +58,11 @@ pub(crate) struct PageData<'a> {
 struct PageNode<'a> {
     name: &'a str,
     address: String,
+    /// The most recent ID.
     id: String,
+    /// All IDs, if the node has had several.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ids: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     zone: Option<&'a str>,
     /// The node timeout in milliseconds.
@@ -70,10 +79,12 @@ impl<'a> PageNode<'a> {
     fn new(run: &PageRun<'a>, node: NodeNo, selected: &ShownNodes) -> PageNode<'a> {
         let directory = &run.trace.plan.roster;
         let mut zones = directory.group_names(GroupKind::Zone);
+        let ids = Vec::from_iter(run.trace.ids_of(node).map(|(_, id)| id.to_string()));
         PageNode {
             name: run.timeline.names.name(node),
             address: directory.address(node).to_string(),
             id: run.trace.id(node).map(|id| id.to_string()).unwrap_or_default(),
+            ids: if ids.len() > 1 { ids } else { Vec::new() },
             zone: zones.find(|zone| directory.group(GroupKind::Zone, zone).contains(&node)),
             timeout: run.trace.plan.nodes[node.index()].config.node_timeout.0,
             plain: !directory.is_member(node),
@@ -120,8 +131,9 @@ impl<'a> PageData<'a> {
         let plan = trace.plan;
         let selected = ShownNodes::of(trace, timeline, node_filter);
 
-        let opening = initial_state(trace, timeline.time_origin, &selected);
-        let mut events = events(trace, timeline, &selected);
+        let mut opening = initial_state(trace, timeline.time_origin, &selected);
+        let (mut events, merged_moves) = events(trace, timeline, &selected);
+        node_facts::add(trace, timeline.time_origin, &selected, &mut opening, &mut events);
         stalls::add(run, &mut events);
         let service = service::add(trace, timeline, &opening.columns(&selected), &mut events);
         let write_outages = write_outages::add(trace, timeline.time_origin, &mut events);
@@ -157,10 +169,12 @@ impl<'a> PageData<'a> {
             zero: timeline.time_origin.0,
             ended: trace.ended_at.0,
             nodes: plan.roster.all().map(|node| PageNode::new(run, node, &selected)).collect(),
-            outcome: PageOutcome::of(trace, &outages, &timeline.names),
+            outcome: PageOutcome::of(trace, &outages, timeline),
             opening,
             service,
             history: PageHistory::Plain { events, log },
+            slot_changes: SlotSeries::all(trace, &selected, merged_moves),
+            reshards: PageReshard::all(trace, &clients.terminals.commands),
             narration,
             workloads: trace.workloads.iter().map(PageWorkload::of).collect(),
             writers: clients.writers(plan),

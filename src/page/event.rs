@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use crate::page::decisions::PageQuorum;
 use crate::page::impairments::ImpairmentKind;
+use crate::page::membership::PageMembership;
 use crate::page::selection::ShownNodes;
 use crate::page::service::PageService;
 use sim_engine::{NodeNo, WriteLossCause};
@@ -21,6 +22,9 @@ pub(super) struct PageEvent {
     /// The send time of the message that caused this event, if the message was delayed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) sent: Option<u64>,
+    /// The index of the ID that the event is about, among those that its node has had.
+    #[serde(skip_serializing_if = "is_first")]
+    pub(super) identity: usize,
     /// The index of the event in the story, unless this one is derived from several.
     #[serde(skip)]
     pub(super) source: Option<usize>,
@@ -31,12 +35,16 @@ pub(super) struct PageEvent {
 impl PageEvent {
     /// Creates an event that has a caption, and that no delayed message caused.
     pub(super) fn new(at: u64, what: PageEventKind) -> PageEvent {
-        PageEvent { at, found: false, sent: None, source: None, what }
+        PageEvent { at, found: false, sent: None, identity: 0, source: None, what }
     }
 
     pub(super) fn without_caption(at: u64, what: PageEventKind) -> PageEvent {
-        PageEvent { at, found: true, sent: None, source: None, what }
+        PageEvent { found: true, ..PageEvent::new(at, what) }
     }
+}
+
+fn is_first(index: &usize) -> bool {
+    *index == 0
 }
 
 /// The recorded reason for a FAIL flag.
@@ -277,6 +285,20 @@ pub(super) enum PageEventKind {
         slots: u16,
         begins: bool,
     },
+    /// The node has started for the first time, or has another ID. `index` refers to its IDs.
+    Identity {
+        node: u32,
+        index: usize,
+    },
+    Membership {
+        node: u32,
+        membership: Box<PageMembership>,
+    },
+    /// The process began a save, a load or a similar activity, or returned to serving.
+    Activity {
+        node: u32,
+        activity: Option<&'static str>,
+    },
     Known {
         node: u32,
         about: u32,
@@ -289,6 +311,9 @@ pub(super) enum PageEventKind {
         node: u32,
         about: u32,
         master: Option<u32>,
+        /// True for a replica whose master the node does not know yet.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        lacks_master: bool,
         /// The recorded reason for a change of the node's own master.
         #[serde(skip_serializing_if = "Option::is_none")]
         cause: Option<RoleCause>,
@@ -362,6 +387,9 @@ impl PageEventKind {
             | Self::Reported { node, .. }
             | Self::Unheard { node, .. }
             | Self::ReportOver { node, .. }
+            | Self::Identity { node, .. }
+            | Self::Membership { node, .. }
+            | Self::Activity { node, .. }
             | Self::Known { node, .. }
             | Self::Forgotten { node, .. }
             | Self::Role { node, .. }
@@ -490,6 +518,9 @@ impl PageEventKind {
             | PageEventKind::MovesAtOnce { node, .. }
             | PageEventKind::Observed { node, .. }
             | PageEventKind::Key { node, .. }
+            | PageEventKind::Identity { node, .. }
+            | PageEventKind::Membership { node, .. }
+            | PageEventKind::Activity { node, .. }
             | PageEventKind::Slots { node, .. } => has(node),
         }
     }

@@ -148,7 +148,9 @@ fn view_differences(
     let mut events = Vec::new();
     let role = observer_view.role_of(peer_id);
     if role != peer_view.role() {
-        events.push(PageEventKind::Role { node, about, master: master(trace, role), cause: None });
+        let master = master(trace, role);
+        let lacks_master = master.is_none() && matches!(role, NodeRole::Replica(_));
+        events.push(PageEventKind::Role { node, about, master, lacks_master, cause: None });
     }
     let epoch = observer_view.config_epoch_of(peer_id);
     if epoch != peer_view.config_epoch() {

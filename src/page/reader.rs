@@ -7,33 +7,39 @@ use crate::page::impairments;
 use crate::page::initial_state::{first_shown_index, master};
 use crate::page::keys;
 use crate::page::losses;
+use crate::page::node_facts::Identities;
 use crate::page::redundant_reports::RedundantReports;
 use crate::page::selection::ShownNodes;
+use crate::page::slot_changes::SlotChange;
 use crate::page::slot_moves::PageEvents;
 use crate::page::unanswered_pings;
 use sim_analysis::trace::formatter::{EventFormatter, has_never_connected};
 use sim_analysis::trace::{EventKind, RowContent, Timeline, Trace, TraceEvent, describe_exit};
 use sim_core::{GroupIx, NodeIx};
 use sim_engine::{Fault, NodeNo, Site};
-use sim_node::{Coverage, FailEvidence, MessageType, Notice, PfailReason, PromotionBasis};
+use sim_node::{
+    Coverage, FailEvidence, MessageType, NodeRole, Notice, PfailReason, PromotionBasis,
+};
 
-/// Returns all events from time zero onwards that concern the displayed nodes.
+/// Returns all events from time zero onwards that concern the displayed nodes, and the exact
+/// times of the slot moves that were merged into later events.
 pub(super) fn events(
     trace: &Trace<'_>,
     timeline: &Timeline,
     selected: &ShownNodes,
-) -> Vec<PageEvent> {
+) -> (Vec<PageEvent>, Vec<SlotChange>) {
     let converter = PageEventConverter {
         trace,
         timeline,
         deliveries: DeliveryTracker::of(trace),
         decisions: DecisionTracker::default(),
+        identities: Identities::of(trace),
     };
-    let mut events = converter.convert_all(selected);
+    let (mut events, merged_moves) = converter.convert_all(selected).finish();
     losses::add(trace, timeline.time_origin, &mut events);
     unanswered_pings::add(trace, timeline.time_origin, selected, &mut events);
     keys::add(trace, timeline.time_origin, selected, &mut events);
-    events
+    (events, merged_moves)
 }
 
 struct PageEventConverter<'a> {
@@ -41,11 +47,12 @@ struct PageEventConverter<'a> {
     timeline: &'a Timeline,
     deliveries: DeliveryTracker<'a>,
     decisions: DecisionTracker,
+    identities: Identities,
 }
 
 impl PageEventConverter<'_> {
     /// Replays the run, and converts the events from time zero onwards that concern `selected`.
-    fn convert_all(mut self, selected: &ShownNodes) -> Vec<PageEvent> {
+    fn convert_all(mut self, selected: &ShownNodes) -> PageEvents {
         let trace = self.trace;
 
         // Earlier events only update the tracked state.
@@ -85,7 +92,7 @@ impl PageEventConverter<'_> {
                 }
             }
         }
-        output.events()
+        output
     }
 
     fn apply(&mut self, event: &TraceEvent) {
@@ -100,6 +107,7 @@ impl PageEventConverter<'_> {
             at: event.at.0,
             found: event.is_loaded_state,
             sent,
+            identity: self.identities.of_subject(&event.kind),
             source: Some(number),
             what,
         })
@@ -368,7 +376,9 @@ impl PageEventConverter<'_> {
                 // The cause is only known for a change of the node's own role.
                 let cause =
                     if about == node { self.decisions.switch_cause(NodeNo(node)) } else { None };
-                PageEventKind::Role { node, about, master: master(self.trace, role), cause }
+                let master = master(self.trace, role);
+                let lacks_master = master.is_none() && matches!(role, NodeRole::Replica(_));
+                PageEventKind::Role { node, about, master, lacks_master, cause }
             }
             Notice::ConfigEpoch { node: of, epoch } => {
                 PageEventKind::Epoch { node, about: self.index_of(of)?, epoch: epoch.0 }

@@ -82,7 +82,7 @@ impl<'a> RecordedRun<'a> {
         let mut logs =
             LogCollector { entries: Vec::new(), clients: ClientActivity::default(), sink };
         let trace = run(&options, &mut logs)?;
-        let timeline = Timeline::of(&trace);
+        let timeline = Timeline::with_startup(&trace);
         Ok(RecordedRun { trace, timeline, logs: logs.entries, clients: logs.clients })
     }
 

@@ -53,6 +53,10 @@ impl ShownNodes {
         }
     }
 
+    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = NodeNo> {
+        self.0.iter().copied()
+    }
+
     pub(super) fn contains(&self, node: NodeNo) -> bool {
         self.0.contains(&node)
     }

@@ -25,11 +25,12 @@ pub(super) struct PageOutcome {
 }
 
 impl PageOutcome {
-    pub(super) fn of(trace: &Trace<'_>, outages: &[Outage], names: &DisplayNames) -> PageOutcome {
+    pub(super) fn of(trace: &Trace<'_>, outages: &[Outage], timeline: &Timeline) -> PageOutcome {
+        let names = &timeline.names;
         let phases = outages.iter().flat_map(|outage| &outage.phases);
         PageOutcome {
             downtime_us: trace.service.clients.downtime().total().as_micros(),
-            summary: summary::opening_sentences(trace, outages, names),
+            summary: summary::opening_of_timeline(trace, outages, timeline),
             details: service_text::details(&trace.service, names),
             phases: phases.map(|phase| PhaseRecord::of(phase, names)).collect(),
             lanes: ServiceLanes::of(trace, outages),

@@ -1,11 +1,13 @@
 //! Merges slot ownership changes to avoid flooding the page with events.
 //!
 //! Without merging, resharding would emit one event per slot, and a message about scattered slots
-//! would emit one per range.
+//! would emit one per range. The exact times of the merged changes are kept in a compact form, so
+//! that the picture does not lag behind.
 
 use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind};
+use crate::page::slot_changes::{SlotChange, SlotChangeKind};
 use sim_core::{SharedSort, Span, Time};
 use sim_engine::NodeNo;
 
@@ -18,6 +20,8 @@ pub(super) struct PageEvents {
     events: Vec<PageEvent>,
     /// The most recent slot changes of each node, which later changes may be merged into.
     open: BTreeMap<NodeNo, OpenEvent>,
+    /// The changes that happened before the event into which they were merged.
+    earlier_changes: Vec<SlotChange>,
 }
 
 struct OpenEvent {
@@ -25,6 +29,8 @@ struct OpenEvent {
     until: Time,
     /// Indices into the event list. All of these events have the same timestamp.
     events: Vec<usize>,
+    /// The ranges that changed at `until`.
+    latest_runs: Vec<(u16, u16)>,
 }
 
 /// The old and the new owner of some slots.
@@ -47,14 +53,20 @@ impl PageEvents {
             let node = NodeNo(node);
             let at = Time(event.at);
             if let Some(earlier) = self.merge_target(node, at, OwnerChange::new(from, to)) {
-                return extend(earlier, at, runs);
+                extend(earlier, at, runs);
+                if let Some(open) = self.open.get_mut(&node) {
+                    open.latest_runs.extend_from_slice(runs);
+                }
+                return;
             }
 
             let index = self.events.len();
             match self.open.get_mut(&node) {
                 Some(open) if open.until == at => open.events.push(index),
                 _ => {
-                    self.open.insert(node, OpenEvent { since: at, until: at, events: vec![index] });
+                    let latest_runs = runs.clone();
+                    let open = OpenEvent { since: at, until: at, events: vec![index], latest_runs };
+                    self.open.insert(node, open);
                 }
             }
         }
@@ -88,14 +100,22 @@ impl PageEvents {
             return None;
         }
 
+        if !is_simultaneous {
+            let at = group.until;
+            let peer = change.to;
+            for slot in group.latest_runs.drain(..).flat_map(|(first, last)| first..=last) {
+                let kind = SlotChangeKind::Owner;
+                self.earlier_changes.push(SlotChange { at, node, slot, kind, peer });
+            }
+        }
         group.until = now;
         Some(&mut self.events[index])
     }
 
-    /// Returns all events, sorted by time.
-    pub(super) fn events(mut self) -> Vec<PageEvent> {
+    /// Returns all events, sorted by time, and the changes that precede their events.
+    pub(super) fn finish(mut self) -> (Vec<PageEvent>, Vec<SlotChange>) {
         self.events.shared_sort_by_key(|event| event.at);
-        self.events
+        (self.events, self.earlier_changes)
     }
 }
 
@@ -134,7 +154,7 @@ mod tests {
             let what = PageEventKind::Slots { node: seen_by, runs, from: Some(from), to: Some(to) };
             all.add(PageEvent::new(at.0, what));
         }
-        all.events().into_iter().map(to_move).collect()
+        all.finish().0.into_iter().map(to_move).collect()
     }
 
     fn to_move(event: PageEvent) -> Move {

@@ -40,6 +40,11 @@ export const MARKS = {
   vote: { sign: "↑", meaning: "candidate", x: 1, y: 1 },
   cut: { sign: "/", meaning: "has cut links", x: -1, y: 1 },
   impaired: { sign: "~", meaning: "has slow or lossy links", x: -1.5, y: 0 },
+  busy: { sign: "…", meaning: "busy", x: 0, y: -1.2 },
+  migration: { sign: "→", meaning: "has open slots", x: 1, y: 1 },
+  joining: { sign: "+", meaning: "joining", x: 1.75, y: 0 },
+  leaving: { sign: "−", meaning: "leaving", x: 1.75, y: 0 },
+  outside: { sign: "○", meaning: "not a member", x: 1.75, y: 0 },
 };
 
 /**

@@ -40,9 +40,12 @@ export function describePicture({ nodes, links, messages, sides = [], zones = []
   const sentences = sides.map((side) => `One side of the partition has ${listText(side.members)} (${sideText(side)}).`);
   sentences.push(...zones.map(({ label, members }) => `The ${label} has ${listText(members)}.`));
   sentences.push(...nodes.map(describeNode), ...clients.flatMap(describeClient));
-  for (const { from, to, cut, transfer, impairment } of links) {
+  for (const { from, to, cut, transfer, impairment, lines = [] } of links) {
     if (transfer === "stalled") sentences.push(`Replication from ${from} to ${to} is stalled.`);
-    if (transfer === "migration") sentences.push(`Slots are migrating from ${from} to ${to}.`);
+    if (transfer === "resync") sentences.push(`${from} is sending a full resync to ${to}.`);
+    if (transfer === "migration") {
+      sentences.push(`Slots are migrating from ${from} to ${to}${lines.length ? ` (${lines.join(" ")})` : ""}.`);
+    }
     if (cut === "both") sentences.push(`The link between ${from} and ${to} is cut.`);
     if (cut === "one-way") sentences.push(`The link from ${from} to ${to} is cut in that direction only.`);
     if (impairment) {

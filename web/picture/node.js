@@ -41,7 +41,7 @@ function drawBody(node, centre, radius) {
     centre,
     (node.isClickable || node.isSelected) && shape("circle", { class: "halo", r: radius + 7 }),
     node.timer !== undefined && drawTimer(radius + 6, node.timer),
-    shape("circle", { class: "disc", r: radius }),
+    shape("circle", { class: node.isBusy ? "disc busy" : "disc", r: radius }),
     name,
     hasWord && text("word", { x: 0, y: 0.42 * radius }, word),
   );
@@ -158,7 +158,7 @@ export function drawNode(layout, node) {
   const cardDistance = edge + (areTagsBetween ? TAG_PITCH * rows.length + 1 : 10);
   return shape(
     "g",
-    { "class": `node ${node.process} ${node.role ?? ""}`, "data-node": node.name },
+    { "class": `node ${node.process} ${node.role ?? ""} ${node.membership ?? ""}`, "data-node": node.name },
     drawBody(node, place, layout.radius),
     ...rows,
     place.cards && drawCards(layout, node, cardDistance),

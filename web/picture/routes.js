@@ -70,7 +70,7 @@ export function routeLines(layout, picture) {
     // In a crowded picture, only the space outside the row may be left.
     points.push({ x, y: placeOf(layout, line.from).y - inwards * (layout.radius + 16) });
 
-    const avoided = "kind" in line ? obstacles : [...obstacles, ...intact];
+    const avoided = "kind" in line || line.transfer === "migration" ? obstacles : [...obstacles, ...intact];
     const candidates = points.map((point) => {
       const label = {
         ...size,

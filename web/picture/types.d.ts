@@ -3,6 +3,7 @@
 
 export type Flag = "ok" | "pfail" | "fail";
 export type Tone = Flag | "plain" | "vote";
+type BadgeTone = Tone | "outage" | "data" | "epoch" | "zone" | "migration" | "busy" | "joining" | "leaving" | "outside";
 
 export interface Picture {
   nodes: Node[];
@@ -24,8 +25,11 @@ export interface Zone {
 export interface Node {
   name: string;
   /** A hidden state is one that the student has to guess. */
-  process: "running" | "crashed" | "frozen" | "hidden";
+  process: "running" | "crashed" | "frozen" | "hidden" | "unstarted";
   role?: "master" | "replica";
+  membership?: "member" | "joining" | "leaving" | "outside";
+  /** True while the process saves, loads, syncs, shuts down or is blocked. */
+  isBusy?: boolean;
   /** Replaces the role or the process state below the name, for example with "starting". */
   word?: string;
   /** Spells out the process state next to the node. */
@@ -37,7 +41,7 @@ export interface Node {
   epoch?: number;
   keys?: Key[];
   /** Further facts, such as "refuses clients". */
-  badges?: { text: string; tone: Tone | "outage" | "data" | "epoch" | "zone" }[];
+  badges?: { text: string; tone: BadgeTone }[];
   /** The elapsed part of a timeout, from 0 to 1. It is drawn as a ring. */
   timer?: number;
   opinions?: Opinion[];
@@ -80,8 +84,8 @@ export interface Link extends Detour {
   to: string;
   /** A one-way cut drops the messages from `from` to `to`. */
   cut?: "both" | "one-way";
-  /** A stalled replication stream, or a slot migration, from `from` to `to`. */
-  transfer?: "stalled" | "migration";
+  /** A stalled replication stream, a full resync or a slot migration, from `from` to `to`. */
+  transfer?: "stalled" | "resync" | "migration";
   /** Figures such as "4s delay" and "90% loss". If they are one-way, they apply from `from` to `to`. */
   impairment?: { figures: string[]; isOneWay: boolean };
 }

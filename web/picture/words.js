@@ -5,7 +5,13 @@
 export const FLAGS = { ok: "ok", pfail: "PFAIL", fail: "FAIL" };
 export const SIGNS = { ok: "✓", pfail: "?", fail: "✕" };
 
-const TRUTHS = { running: "is running", crashed: "has crashed", frozen: "is frozen", hidden: "is hidden" };
+const TRUTHS = {
+  running: "is running",
+  crashed: "has crashed",
+  frozen: "is frozen",
+  hidden: "is hidden",
+  unstarted: "has never run",
+};
 const LIST = new Intl.ListFormat("en-GB");
 /** The drawing replaces a longer list of nodes with a count. */
 const NAMED_MAX = 2;

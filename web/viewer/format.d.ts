@@ -7,6 +7,25 @@ export type NodePairs = [node: number, about: number][];
 export type Paths = { ways: [from: number, to: number][]; from_clients: number[]; to_clients: number[] };
 export type Quorum = { masters: number; needed: number; counts_itself: boolean };
 
+export type Activity = "saving" | "loading" | "loading-resync" | "blocked" | "shutting-down" | "syncing";
+
+export interface Membership {
+  status: "member" | "joining" | "leaving" | "outside";
+  known_to?: number[];
+  unknown_to?: number[];
+  lacks?: number[];
+  old_id_known_to?: number[];
+}
+
+/** Each of the `times` is the difference from its predecessor. */
+export interface SlotSeries {
+  node: number;
+  is: "owner" | "migrating" | "importing" | "not-migrating" | "not-importing";
+  peer: number | null;
+  first: number;
+  times: number[];
+}
+
 export interface Service {
   has_outage: boolean;
   headline: string;
@@ -49,9 +68,12 @@ interface Payloads {
   "yields": { node: number; to: number };
   "migrated": { node: number; from: number; to: number };
   "moves-at-once": { node: number; from: number; to: number; slots: number; begins: boolean };
+  "identity": { node: number; index: number };
+  "membership": { node: number; membership: Membership };
+  "activity": { node: number; activity: Activity | null };
   "known": Pair;
   "forgotten": Pair;
-  "role": Pair & { master: number | null; cause?: "claim" | "sub-replica" | "reassigned" };
+  "role": Pair & { master: number | null; lacks_master?: boolean; cause?: "claim" | "sub-replica" | "reassigned" };
   "epoch": Pair & { epoch: number };
   "slots": { node: number; runs: SlotRange[]; from: number | null; to: number | null };
   "observed": { node: number; kind: string; text: string; log: string[] };
@@ -64,7 +86,7 @@ interface Payloads {
 type Loss = { node: number; writes: number; workloads: Record<string, number>; how: string; other: number | null };
 
 export type Kind = keyof Payloads;
-type Common = { at: number; found?: boolean; sent?: number; node?: number };
+type Common = { at: number; found?: boolean; sent?: number; identity?: number; node?: number };
 export type RunEvent<K extends Kind = Kind> = { [P in K]: { is: P } & Common & Payloads[P] }[K];
 
 export interface Workload {
@@ -129,6 +151,7 @@ export interface RunData {
     name: string;
     address: string;
     id: string;
+    ids?: string[];
     zone?: string;
     timeout: number;
     plain?: boolean;
@@ -146,6 +169,13 @@ export interface RunData {
   };
   service: Service;
   events: RunEvent[];
+  slot_changes: SlotSeries[];
+  reshards: {
+    at: number;
+    until: number | null;
+    requested: number | null;
+    legs: { from: number; to: number; times: number[] }[];
+  }[];
   narration: {
     is_large: boolean;
     steps: StepData[];

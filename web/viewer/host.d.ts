@@ -1,6 +1,6 @@
 // The interface through which the playground controls the viewer.
 
-import type { CauseLink, MessageWindow } from "./format.d.ts";
+import type { CauseLink, Membership, MessageWindow } from "./format.d.ts";
 
 export interface Host {
   /** The initial time, and the latest time that can be displayed. */
@@ -24,10 +24,28 @@ export interface Host {
   messages(at: number, chosen: number | null): MessageWindow | null;
   /** Returns the causes of the `effect` of a step that ends at `at`. The reply to a failed request has no links. */
   causes(effect: number, at: number): Promise<{ links?: CauseLink[] }>;
-  actions(node: { name: string; up: boolean; how: string; others: string[] }): Action[];
+  actions(node: NodeState & { others: string[] }): Action[];
   /** Called after a drag between two nodes. */
   toggleLink(one: string, other: string, isCut: boolean): void;
   presentation(isOn: boolean): void;
+}
+
+/** A node at the displayed moment. */
+export interface NodeState {
+  name: string;
+  /** Empty before the node's first start. */
+  id: string;
+  up: boolean;
+  /** The reason why the node is not up, such as "paused" or "not started". */
+  how: string;
+  membership: Membership["status"];
+  master: string | null;
+  /** The number of slots that it owns in its own view. */
+  slots: number;
+  /** Completes "7000 is …". */
+  activity: string | null;
+  /** The nodes to which its messages are delayed. */
+  slowedTo: string[];
 }
 
 export interface Action {

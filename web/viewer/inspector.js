@@ -1,39 +1,15 @@
 // The sheet of the selected node: its actions, its beliefs and its CLUSTER NODES output.
 
+import { clusterNodes } from "#web/viewer/cluster-nodes.js";
 import { element, part, setText } from "#web/viewer/dom.js";
+import { activityOf, membershipClauses, nodeState } from "#web/viewer/node-status.js";
 import { downLabel } from "#web/viewer/util.js";
 
 /** @import { Action, Host } from "./host.d.ts" */
 /** @import { State } from "./state.js" */
 
 const BELIEFS = { fail: "✕ FAIL", suspect: "? PFAIL", silent: "… no pong yet", well: "✓ ok" };
-const FLAGS = { fail: ",fail", suspect: ",fail?", silent: "", well: "" };
 const NAMED_MAX = 8;
-
-/**
- * Returns an abridged CLUSTER NODES listing, with shortened IDs and without ping times.
- * @param {State} state
- * @param {number} node
- */
-function clusterNodes(state, node) {
-  const { data, members, cluster } = state.run;
-  const { up, peers, slots } = state.nodes[node];
-  if (!up) return "The node is not responding.";
-
-  /** @param {number | null} of */
-  const id = (of) => (of === null ? "-" : data.nodes[of].id.slice(0, 8));
-  const lines = [];
-  for (const about of members) {
-    const { known, master, epoch, health } = peers.of(about);
-    if (!known) continue;
-    const flags = `${about === node ? "myself," : ""}${master === null ? "master" : "slave"}${FLAGS[health]}`;
-    const ranges = slots.of(about).map(([first, last]) => (first === last ? first : `${first}-${last}`));
-    lines.push([id(about), data.nodes[about].address, flags, id(master), epoch, ...ranges].join(" "));
-  }
-  const others = cluster.length - members.length;
-  if (others) lines.push(`and ${others} more nodes that are not shown on this page`);
-  return lines.join("\n");
-}
 
 /**
  * @param {State} state
@@ -41,7 +17,7 @@ function clusterNodes(state, node) {
  */
 function beliefs(state, node) {
   const { run } = state;
-  const { up, ok, peers, keys } = state.nodes[node];
+  const { up, ok, peers, keys, openSlots } = state.nodes[node];
   if (!up) return [];
 
   /**
@@ -63,6 +39,12 @@ function beliefs(state, node) {
     }
     rows.push(row(health, term, text));
   }
+  const unknown = run.members.filter((about) => !peers.of(about).known && state.nodes[about].identity !== null);
+  if (unknown.length) rows.push(row("", "not in its table", run.list(unknown, NAMED_MAX)));
+  for (const { is, slot, peer } of [...openSlots.values()].slice(0, NAMED_MAX)) {
+    const other = peer === null ? "" : ` ${is === "migrating" ? "to" : "from"} ${run.name(peer)}`;
+    rows.push(row("", is, `slot ${slot}${other}`));
+  }
   rows.push(row("", "cluster state", ok ? "ok" : "fail"));
   if (keys.size) rows.push(row("", "keys", [...keys].map(([key, value]) => `${key} = ${value}`).join(", ")));
   return rows;
@@ -80,8 +62,10 @@ function summary(state, node) {
   if (isStarting) role = "starting";
   if (!up) role = downLabel(how);
 
+  const clauses = [role, activityOf(state, node)?.label, ...membershipClauses(state, node)];
   const cut = run.members.filter((other) => !network.connects(node, other));
-  return cut.length ? `${role}, cut from ${run.list(cut)}` : role;
+  if (cut.length) clauses.push(`cut from ${run.list(cut)}`);
+  return clauses.filter(Boolean).join(", ");
 }
 
 /**
@@ -148,11 +132,11 @@ export class Inspector {
    * @param {State} state
    * @param {number} node
    */
-  drawMenu({ run, nodes }, node) {
-    const { up, how } = nodes[node];
+  drawMenu(state, node) {
+    const { run } = state;
     const name = run.name(node);
     const others = run.members.filter((other) => other !== node);
-    const actions = this.host?.actions({ name, up, how, others: others.map(run.name) }) ?? [];
+    const actions = this.host?.actions({ ...nodeState(state, node), others: others.map(run.name) }) ?? [];
     const key = JSON.stringify([name, actions]);
     if (key === this.menuKey) return;
 

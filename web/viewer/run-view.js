@@ -195,10 +195,9 @@ export class RunView {
    */
   draw(at, count) {
     // State can only be replayed forwards, so seeking backwards rebuilds it from the start.
-    if (this.state.applied > count) this.state = new State(this.run);
+    if (this.state.isAfter(count, at)) this.state = new State(this.run);
     const { state, chosen } = this;
-    state.advance(count);
-    state.time = at;
+    state.advance(count, at);
 
     // The stage comes last, because it gets the space that the other parts leave.
     const texts = this.drawHeadline();

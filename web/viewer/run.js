@@ -1,5 +1,6 @@
 // The parts of a run that do not depend on the displayed moment: its nodes and its events.
 
+import { Reshard, decodeSlotChanges } from "#web/viewer/slot-changes.js";
 import { SlotMap } from "#web/viewer/slots.js";
 import { firstWhere, plural, unique } from "#web/viewer/util.js";
 
@@ -38,6 +39,8 @@ export class Run {
     this.members = this.cluster.filter((node) => !data.nodes[node].left_out);
     this.isLarge = data.narration.is_large;
     this.events = data.events;
+    this.slotChanges = decodeSlotChanges(data.slot_changes);
+    this.reshards = data.reshards.map((reshard) => new Reshard(reshard));
 
     this.openingSlots = new SlotMap();
     data.opening.nodes.forEach(({ slots }, node) => this.openingSlots.with(slots, node));
@@ -46,6 +49,16 @@ export class Run {
 
   /** @param {number} node */
   name = (node) => this.data.nodes[node].name;
+
+  /**
+   * Returns one of the IDs that a node has had.
+   * @param {number} node
+   * @param {number} identity
+   */
+  idOf(node, identity) {
+    const { id, ids } = this.data.nodes[node];
+    return ids?.[identity] ?? id;
+  }
 
   /** @param {number[]} nodes */
   list(nodes, limit = NAMED_MAX) {
@@ -63,6 +76,22 @@ export class Run {
    */
   handoversAt(at) {
     return this.data.narration.handovers.find(({ from, to }) => from <= at && at <= to);
+  }
+
+  /**
+   * Returns the command that moves slots at a time, if any.
+   * @param {number} at
+   */
+  reshardAt(at) {
+    return this.reshards.findLast((reshard) => reshard.at <= at && at < reshard.until);
+  }
+
+  /**
+   * Returns the number of changes to single slots up to and including a time. Earlier ones count from time zero.
+   * @param {number} at
+   */
+  slotChangesAt(at) {
+    return firstWhere(this.slotChanges, (change) => change.at > Math.max(at, this.data.zero - 1));
   }
 
   /**
@@ -103,6 +132,11 @@ export function aligned(data, zero) {
   for (const period of copy.workloads.flatMap(({ outages, lost }) => [...outages, ...lost])) {
     period[0] += shift;
     period[1] += shift;
+  }
+  for (const { times } of [...copy.slot_changes, ...copy.reshards.flatMap(({ legs }) => legs)]) times[0] += shift;
+  for (const reshard of copy.reshards) {
+    reshard.at += shift;
+    if (reshard.until !== null) reshard.until += shift;
   }
   for (const request of copy.requests) {
     request.at += shift;

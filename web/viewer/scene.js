@@ -6,8 +6,10 @@ import { clientCards } from "#web/viewer/clients.js";
 import { currentMeter, flagTags } from "#web/viewer/flags.js";
 import { impairedLinks } from "#web/viewer/impairments.js";
 import { messagesOf } from "#web/viewer/messages.js";
+import { activityOf, membershipTags } from "#web/viewer/node-status.js";
 import { rivalsOf, shardsOf, sidesOf, zonesOf } from "#web/viewer/sides.js";
-import { downLabel, duration, plural, slotsText } from "#web/viewer/util.js";
+import { openSlotTags, transferLinks } from "#web/viewer/transfers.js";
+import { downLabel, duration, slotsText } from "#web/viewer/util.js";
 
 /** @import { Scene } from "../picture/arrange.js" */
 /** @import { Mark } from "../picture/cards.js" */
@@ -31,6 +33,7 @@ const KEYS_MAX = 2;
 const MESH_MAX = 5;
 /** With more cut links than this, the nodes are marked instead. */
 const CUTS_MAX = 16;
+const KEPT_TONES = new Set(["joining", "leaving", "outside", "busy"]);
 /** The longest name that fits a disc. */
 const NAME_MAX = 7;
 
@@ -97,8 +100,10 @@ function slotTags({ state, label, isBrief }, node) {
  */
 function nodeOf(context, node, flags) {
   const { state, label, isBrief } = context;
-  const { up, how, isStarting, keys } = state.nodes[node];
-  const badges = slotTags(context, node);
+  const { up, how, isStarting, keys, membership } = state.nodes[node];
+  const activity = activityOf(state, node);
+  const badges = [...slotTags(context, node), ...openSlotTags(state, node), ...membershipTags(state, node, label)];
+  if (activity) badges.push({ tone: "busy", text: isBrief ? activity.word : activity.label });
   const { zone } = state.run.data.nodes[node];
   if (zone) badges.unshift({ tone: "zone", text: `in ${zone}` });
   if (up || how === "paused") {
@@ -115,15 +120,16 @@ function nodeOf(context, node, flags) {
     badges.push({ tone: "vote", text: left > 0 && !isBrief ? `election in ${duration(left)}` : "election soon" });
   }
 
-  const name = label(node);
+  const common = { name: label(node), badges, membership: membership.status };
+  if (how === "not started") return { ...common, process: "unstarted", word: "" };
   if (!up) {
     // Longer descriptions do not fit a disc.
-    const word = { "without power": "off", "not started": "not run" }[how] ?? (downLabel(how).length > 7 ? "down" : how);
-    return { name, badges, word, process: how === "paused" ? "frozen" : "crashed" };
+    const word = { "without power": "off" }[how] ?? (downLabel(how).length > 7 ? "down" : how);
+    return { ...common, word, process: how === "paused" ? "frozen" : "crashed" };
   }
-  if (isStarting) return { name, badges, process: "running", word: "starting" };
+  if (isStarting) return { ...common, process: "running", word: "starting" };
   const role = state.isMaster(node) ? "master" : "replica";
-  return { name, badges, process: "running", role, timer: timerOf(state, node) };
+  return { ...common, process: "running", role, isBusy: activity !== null, timer: timerOf(state, node) };
 }
 
 /**
@@ -153,16 +159,13 @@ function cutLinks({ state: { network }, sides, label }) {
 }
 
 /**
- * Returns true if either node knows the other. A node that has never run knows nobody.
+ * Returns true if either node knows the other.
  * @param {State} state
  * @param {number} one
  * @param {number} other
  */
 function areAcquainted(state, one, other) {
-  return [
-    { node: one, about: other },
-    { node: other, about: one },
-  ].some((pair) => state.nodes[pair.node].how !== "not started" && state.peer(pair).known);
+  return state.peer({ node: one, about: other }).known || state.peer({ node: other, about: one }).known;
 }
 
 /**
@@ -172,9 +175,11 @@ function areAcquainted(state, one, other) {
  */
 function intactLinks({ state, label }) {
   const { members } = state.run;
-  const isMesh = members.length <= MESH_MAX && members.every((node) => state.isMaster(node));
-  return members.flatMap((node) => {
-    const peers = members.filter((about) =>
+  const inside = members.filter((node) => state.nodes[node].membership.status !== "outside");
+  const isMesh = inside.length <= MESH_MAX && members.every((node) => state.isMaster(node));
+  const linked = isMesh ? inside : members;
+  return linked.flatMap((node) => {
+    const peers = linked.filter((about) =>
       isMesh ? about < node && areAcquainted(state, node, about) : about !== node && about === state.own(node).master,
     );
     return peers
@@ -184,42 +189,23 @@ function intactLinks({ state, label }) {
 }
 
 /**
- * Returns the stalled replication links and the slot migrations.
- * @param {Context} context
- */
-function transferLinks({ state, label, isBrief }) {
-  /** @type {Link[]} */
-  const links = [];
-  for (const transfer of state.transfers) {
-    const { from, to } = transfer;
-    if (![from, to].every((node) => state.run.members.includes(node)) || !state.network.connects(from, to)) continue;
-
-    const ends = { from: label(from), to: label(to) };
-    if (transfer.is === "moves-at-once") {
-      const slots = `${transfer.slots.toLocaleString("en")} ${plural(transfer.slots, "slot", "slots")}`;
-      links.push({ ...ends, transfer: "migration", lines: [isBrief ? "migrating" : `migrating ${slots}`] });
-    } else if (state.own(to).master === from) {
-      links.push({ ...ends, transfer: "stalled", lines: [isBrief ? "stalled" : "replication stalled"] });
-    }
-  }
-  return links;
-}
-
-/**
  * Returns the marks that stand for a node's tags.
  * @param {Node} node
  * @param {FlagTag[]} flags
  * @returns {Mark[]}
  */
-function marksOf({ name, badges = [] }, flags) {
+function marksOf({ name, badges = [], process, membership }, flags) {
   /** @type {Mark["kind"][]} */
   const kinds = flags
     .filter(({ isOpinion }) => !isOpinion)
     .slice(0, 1)
     .map(({ tone }) => tone);
   if (flags.some(({ isOpinion }) => isOpinion)) kinds.push("plain");
-  for (const { tone } of badges) if (tone === "outage" || tone === "vote") kinds.push(tone);
-  return kinds.map((kind) => ({ node: name, kind }));
+  for (const { tone } of badges) {
+    if (tone === "outage" || tone === "vote" || tone === "busy" || tone === "migration") kinds.push(tone);
+  }
+  if (membership && membership !== "member" && process !== "unstarted") kinds.push(membership);
+  return [...new Set(kinds)].map((kind) => ({ node: name, kind }));
 }
 
 /**
@@ -250,8 +236,10 @@ export function sceneOf(state, { step, form, labels, chosen, unchecked, isNarrow
     const node = { ...nodeOf(context, member, flags[member]), isSelected: member === chosen };
     if (zones.length) node.badges = node.badges?.filter(({ tone }) => tone !== "zone");
     if (form.name === "dense" || (form.name === "compact" && lower.has(member) && !state.ownSlots(member).length)) {
-      marks.push(...marksOf(node, flags[member]));
-      node.badges = [];
+      // These states are rare enough that the compact form has room for their tags.
+      const kept = form.name === "dense" ? [] : (node.badges ?? []).filter(({ tone }) => KEPT_TONES.has(tone));
+      marks.push(...marksOf(node, flags[member]).filter(({ kind }) => !kept.some(({ tone }) => tone === kind)));
+      node.badges = kept;
     }
     if (form.name === "dense") node.timer = undefined;
     nodes.push(node);
@@ -260,8 +248,7 @@ export function sceneOf(state, { step, form, labels, chosen, unchecked, isNarrow
   const impaired = impairedLinks(context);
   /** @param {Link} link */
   const isUncovered = ({ from, to }) =>
-    !transfers.some((transfer) => transfer.from === from && transfer.to === to) &&
-    !impaired.links.some((link) => [link.from, link.to].every((end) => end === from || end === to));
+    ![...transfers, ...impaired.links].some((link) => [link.from, link.to].every((end) => end === from || end === to));
   links.push(...transfers, ...impaired.links, ...intactLinks(context).filter(isUncovered));
   marks.push(...impaired.marks);
 

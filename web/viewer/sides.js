@@ -63,21 +63,26 @@ export function rivalsOf(state, node) {
 }
 
 /**
- * Groups nodes by shard. The initial master stays at the top, so that a failover moves no node.
+ * Groups nodes by shard. The initial master stays at the top, so that a failover moves no node. Nodes outside the
+ * cluster come last, and fill both rows if the others do.
  * @param {State} state
  * @param {number[]} nodes
  */
 export function shardsOf(state, nodes) {
   /** @type {Map<number, { top: number[], bottom: number[] }>} */
   const shards = new Map();
-  for (const node of nodes) {
-    const master = state.own(node).master ?? node;
-    const head = state.run.data.opening.nodes[master].master ?? master;
+  const outside = nodes.filter((node) => state.nodes[node].membership.status === "outside" && state.isMaster(node));
+  for (const node of nodes.filter((node) => !outside.includes(node))) {
+    const head = state.nodes[state.own(node).master ?? node].column;
     const shard = shards.get(head) ?? { top: [], bottom: [] };
     shard[node === head ? "top" : "bottom"].push(node);
     shards.set(head, shard);
   }
-  return [...shards].sort(([a], [b]) => a - b).map(([, shard]) => shard);
+  const columns = [...shards].sort(([a], [b]) => a - b).map(([, shard]) => shard);
+
+  const rows = columns.some(({ bottom }) => bottom.length) ? 2 : 1;
+  while (outside.length) columns.push({ top: outside.splice(0, 1), bottom: outside.splice(0, rows - 1) });
+  return columns;
 }
 
 /**

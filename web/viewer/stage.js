@@ -6,6 +6,7 @@ import { drawPicture } from "#web/picture/draw.js";
 import { routeCall, routeLines } from "#web/picture/routes.js";
 import { line, shape } from "#web/picture/shapes.js";
 import { element, find, isPresentation, part } from "#web/viewer/dom.js";
+import { nodeState } from "#web/viewer/node-status.js";
 import { nodeLabels, sceneOf, timerOf } from "#web/viewer/scene.js";
 import { shardsOf } from "#web/viewer/sides.js";
 import { Traffic } from "#web/viewer/traffic.js";
@@ -174,6 +175,8 @@ export class Stage {
       const size = (2 * layout.radius + 6) * layout.scale;
       button.style.cssText = `left:${x * layout.scale}px;top:${y * layout.scale}px;width:${size}px;height:${size}px`;
       button.setAttribute("aria-pressed", String(node === focus.chosen));
+      const { membership, master, slots } = nodeState(state, node);
+      Object.assign(button.dataset, { membership, role: master === null ? "master" : "replica", slots });
     }
   }
 
@@ -194,7 +197,7 @@ export class Stage {
    * @param {Scene} scene
    * @param {Form} form
    */
-  drawLegend({ marks }, form) {
+  drawLegend({ marks, picture }, form) {
     /**
      * @param {string} kind
      * @param {string} sign
@@ -206,6 +209,9 @@ export class Stage {
     // On a phone, one line cannot explain both the discs and many marks.
     if (["compact", "dense"].includes(form.name) && (kinds.size < 3 || this.root.clientWidth > 600)) {
       entries.push(...["master", "replica", "down"].map((kind) => entry(kind, "", kind)));
+      if (form.name === "dense" && picture.nodes.some(({ process }) => process === "unstarted")) {
+        entries.push(entry("unstarted", "", "not started"));
+      }
     }
     for (const [kind, meaning] of kinds) entries.push(entry(kind, MARKS[kind].sign, meaning));
     this.legend.replaceChildren(...entries);

@@ -3,8 +3,9 @@
 import { Network } from "#web/viewer/network.js";
 import { SlotMap } from "#web/viewer/slots.js";
 
-/** @import { Pair, RunEvent } from "./format.d.ts" */
+/** @import { Activity, Membership, Pair, RunEvent } from "./format.d.ts" */
 /** @import { Run } from "./run.js" */
+/** @import { SlotChange } from "./slot-changes.js" */
 
 /**
  * @typedef {"well" | "silent" | "suspect" | "fail"} Health `silent` is an unanswered ping, and `suspect` is PFAIL.
@@ -12,10 +13,12 @@ import { SlotMap } from "#web/viewer/slots.js";
  * @typedef {object} Peer
  * @property {boolean} known
  * @property {number | null} master
+ * @property {boolean} [lacksMaster] True for a replica whose master is not known.
  * @property {number} epoch
  * @property {Health} health
  * @property {number} since The time of the last change of `health`.
  * @property {Set<number>} reports
+ * @property {number} [ownerIdentity] The ID to which slots were last assigned, if the peer has had several.
  *
  * @typedef {object} Election
  * @property {"waits" | "asks" | "won"} phase
@@ -34,6 +37,33 @@ class PeerTable {
     this.shared = shared;
     /** @type {Map<number, Peer>} */
     this.own = new Map();
+    /**
+     * The separate entries of the peers that have had several IDs. Each table is indexed by the peer's IDs.
+     * @type {Map<number, PeerTable>}
+     */
+    this.byIdentity = new Map();
+  }
+
+  /**
+   * Returns a table with an entry for each ID of a peer. Until its first change, only the first ID can be listed.
+   * @param {number} about
+   */
+  identities(about) {
+    const table = this.byIdentity.get(about) ?? new PeerTable([{ ...this.of(about) }]);
+    this.byIdentity.set(about, table);
+    return table;
+  }
+
+  /**
+   * Returns the entries that list a peer, starting with its oldest ID.
+   * @param {number} about
+   */
+  entries(about) {
+    const table = this.byIdentity.get(about);
+    if (!table) return this.of(about).known ? [{ ...this.of(about), identity: 0 }] : [];
+
+    const identities = [...new Set([0, ...table.own.keys()])].sort((a, b) => a - b);
+    return identities.map((identity) => ({ ...table.of(identity), identity })).filter(({ known }) => known);
   }
 
   /** @param {number} about */
@@ -72,14 +102,25 @@ export class State {
     const agreed = nodes.map(({ master, epoch }) => ({ ...UNKNOWN_PEER, known: true, master, epoch }));
     this.run = run;
     this.applied = 0;
+    this.appliedSlotChanges = 0;
     this.time = run.data.zero;
-    this.nodes = nodes.map((own) => ({
+    this.nodes = nodes.map((own, node) => ({
       up: own.up,
       how: own.up ? "" : "not started",
       ok: own.ok,
       quorum: own.quorum,
       slots: run.openingSlots,
       peers: new PeerTable(agreed),
+      /** @type {number | null} The index of its current ID, or null before its first start. */
+      identity: null,
+      /** @type {Membership} */
+      membership: { status: "outside" },
+      /** @type {Activity | null} */
+      activity: null,
+      /** @type {Map<string, SlotChange>} The marks on its open slots. */
+      openSlots: new Map(),
+      // The node that heads the column of its shard. It stays the same in a failover.
+      column: own.master ?? node,
       /** @type {Election | null} */
       election: null,
       // True between the start of the process and the loading of nodes.conf.
@@ -116,15 +157,45 @@ export class State {
     applyToCluster(this, event);
     applyToTransfers(this, event);
     if (event.node !== undefined) applyToNode(this.nodes[event.node], event);
-    if ("about" in event) applyToPeer(this.nodes[event.node].peers, event);
+    if ("about" in event) applyToTable(this, event);
+    applyToColumns(this, event);
   }
 
   /**
-   * Advances the state past the first `count` events.
+   * Returns true if the state has passed the moment after `count` events at a time.
    * @param {number} count
+   * @param {number} at
    */
-  advance(count) {
-    while (this.applied < count) this.apply(this.run.events[this.applied++]);
+  isAfter(count, at) {
+    return this.applied > count || this.appliedSlotChanges > this.run.slotChangesAt(at);
+  }
+
+  /**
+   * Advances the state past the first `count` events, and to a time.
+   * @param {number} count
+   * @param {number} at
+   */
+  advance(count, at) {
+    while (this.applied < count) {
+      const event = this.run.events[this.applied++];
+      this.#advanceSlots(event.at - 1);
+      this.apply(event);
+    }
+    this.#advanceSlots(at);
+    this.time = at;
+  }
+
+  /** @param {number} at */
+  #advanceSlots(at) {
+    const count = this.run.slotChangesAt(at);
+    while (this.appliedSlotChanges < count) {
+      const change = this.run.slotChanges[this.appliedSlotChanges++];
+      const { is, slot, peer } = change;
+      const self = this.nodes[change.node];
+      if (is === "owner") self.slots = self.slots.with([[slot, slot]], peer);
+      else if (is === "migrating" || is === "importing") self.openSlots.set(`${is} ${slot}`, change);
+      else self.openSlots.delete(`${is === "not-migrating" ? "migrating" : "importing"} ${slot}`);
+    }
   }
 
   /** @param {Pair} pair */
@@ -310,6 +381,15 @@ function applyToNode(self, event) {
       self.election = null;
       self.isStarting = true;
       break;
+    case "identity":
+      self.identity = event.index;
+      break;
+    case "membership":
+      self.membership = event.membership;
+      break;
+    case "activity":
+      self.activity = event.activity;
+      break;
     case "quorum":
       self.quorum = event.quorum;
       break;
@@ -347,8 +427,44 @@ function applyToNode(self, event) {
       break;
     case "slots":
       self.slots = self.slots.with(event.runs, event.to);
+      if (event.to !== null && (event.identity || self.peers.of(event.to).ownerIdentity)) {
+        self.peers.change(event.to, { ownerIdentity: event.identity });
+      }
       break;
   }
+}
+
+/**
+ * Puts a replica into the column of its master, and a node that has left the cluster into its own.
+ * @param {State} state
+ * @param {RunEvent} event
+ */
+function applyToColumns(state, event) {
+  const { nodes } = state;
+  if (event.is === "role" && event.node === event.about && event.master !== null) {
+    nodes[event.node].column = nodes[event.master].column;
+  } else if (event.is === "membership" && event.membership.status === "outside") {
+    const left = [...nodes.keys()].filter((node) => node !== event.node && nodes[node].column === event.node);
+    const head = left.find((node) => state.isMaster(node)) ?? left[0];
+    for (const node of left) nodes[node].column = head;
+    nodes[event.node].column = event.node;
+  }
+}
+
+/**
+ * The picture has one disc for a node, so the main entry of a peer combines those of all its IDs.
+ * @param {State} state
+ * @param {Extract<RunEvent, Pair>} event
+ */
+function applyToTable(state, event) {
+  const { node, about, identity = 0 } = event;
+  const { peers } = state.nodes[node];
+  const hasSeveralIds = about !== node && state.run.data.nodes[about].ids;
+  if (hasSeveralIds) applyToPeer(peers.identities(about), { ...event, about: identity });
+  applyToPeer(peers, event);
+
+  const remaining = hasSeveralIds && event.is === "forgotten" && peers.entries(about).at(-1);
+  if (remaining) peers.change(about, { ...remaining, reports: new Set(remaining.reports) });
 }
 
 /**
@@ -386,7 +502,7 @@ function applyToPeer(peers, event) {
       peers.forget(about);
       break;
     case "role":
-      peers.change(about, { master: event.master });
+      peers.change(about, { master: event.master, lacksMaster: event.lacks_master });
       break;
     case "epoch":
       peers.change(about, { epoch: event.epoch });

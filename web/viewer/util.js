@@ -55,7 +55,7 @@ export function duration(us) {
 export const elapsedText = (us) => `${(Math.trunc(us / 1000) / 1000).toFixed(3)} s`;
 
 /** @param {SlotRange[]} runs */
-const slotCount = (runs) => runs.reduce((sum, [first, last]) => sum + last - first + 1, 0);
+export const slotCount = (runs) => runs.reduce((sum, [first, last]) => sum + last - first + 1, 0);
 
 /** @param {SlotRange[]} runs */
 export function slotsText(runs) {

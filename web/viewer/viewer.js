@@ -5,6 +5,7 @@ import { bindControls, handleKey } from "#web/viewer/controls.js";
 import { firstDifference } from "#web/viewer/difference.js";
 import { find, isDetailed, part, setText } from "#web/viewer/dom.js";
 import { Narrator } from "#web/viewer/headline.js";
+import { activityOf, nodeState } from "#web/viewer/node-status.js";
 import { unpack } from "#web/viewer/packing.js";
 import { Player } from "#web/viewer/player.js";
 import { Run, aligned } from "#web/viewer/run.js";
@@ -181,7 +182,10 @@ export class Viewer {
     const before = this.now;
     this.now = moment;
     const hasChanged = this.views.some(
-      (view, run) => moment.counts[run] !== before.counts[run] || view.hasClientChange(before.at, moment.at),
+      (view, run) =>
+        moment.counts[run] !== before.counts[run] ||
+        view.run.slotChangesAt(moment.at) !== view.run.slotChangesAt(before.at) ||
+        view.hasClientChange(before.at, moment.at),
     );
     const leavesStop = moment.at !== before.at && before.at === this.stops.all[this.stops.reached(before)]?.at;
     if (hasChanged || leavesStop || performance.now() - this.drawnAt > REFRESH_MS) this.redraw();
@@ -249,12 +253,23 @@ export class Viewer {
   }
 
   /**
-   * Describes a node that is not running at the current moment, or returns null.
+   * Describes a node that serves no commands at the current moment, or returns null. The label completes "7000 is …".
    * @param {number} node
    */
   stoppedNode(node) {
-    const { run, nodes } = this.views[0].state;
-    return nodes[node].up ? null : { name: run.name(node), label: downLabel(nodes[node].how) };
+    const { state } = this.views[0];
+    const { up, how } = state.nodes[node];
+    const name = state.run.name(node);
+    if (!up) return { name, label: downLabel(how) };
+
+    const activity = activityOf(state, node);
+    return activity && !activity.isServing ? { name, label: activity.label } : null;
+  }
+
+  /** Returns the state of every node at the current moment. */
+  nodeStates() {
+    const { state } = this.views[0];
+    return state.run.members.map((node) => nodeState(state, node));
   }
 
   hasCuts() {

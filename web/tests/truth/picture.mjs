@@ -7,6 +7,16 @@ import { everySlot } from "./replay.mjs";
 const FLAG_TAG = /^(?:[?✕] (P?FAIL)(?:, says? | ×)|suspects )(.*)$/;
 const OUTAGES = { "not served": "down", "writes held": "writes-held", "writes refused": "writes-refused" };
 
+const ACTIVITIES = {
+  "saving": /^saving( its data)?$/,
+  "loading": /^loading( its data)?$/,
+  "loading-resync": /^loading( a full resync)?$/,
+  "syncing": /^(syncing|receiving a full resync)$/,
+  "shutting-down": /^(stopping|shutting down)$/,
+  "blocked": /^blocked$/,
+};
+
+const statusOf = ({ membership }) => membership?.status ?? "outside";
 const observers = ({ members, nodes }, about, kind) =>
   members.filter((node) => nodes[node].up && nodes[node].flags.get(about) === kind);
 const suspects = ({ nodes }, node) =>
@@ -22,7 +32,18 @@ function isTagTrue(tag, node, world) {
       .map((range) => range.split("–"))
       .reduce((sum, [first, last = first]) => sum + (last - first) + 1, 0);
   const isClipped = (shown, text) => shown === text || (shown.endsWith("…") && text?.startsWith(shown.slice(0, -1)));
+  const { known_to: knownTo = [], unknown_to: unknownTo = [], lacks = [], old_id_known_to: oldId } = facts.membership ?? {};
+  const witnesses = knownTo.length + unknownTo.length;
   const claims = [
+    [/^not started$/, () => !facts.hasRun && !facts.up],
+    [/^not a member$/, () => statusOf(facts) === "outside"],
+    [/^(joining|leaving)$/, (status) => statusOf(facts) === status],
+    [/^known to (\d+) of (\d+)$/, (count, total) => `${count} ${total}` === `${knownTo.length} ${witnesses}`],
+    [/^known to (.*)$/, (names) => `${names.split(", ").map(nodeOf)}` === `${knownTo}`],
+    [/^knows (\d+) of (\d+)$/, (count, total) => `${total - count} ${total}` === `${lacks.length} ${witnesses}`],
+    [/^old ID still listed$/, () => oldId?.length > 0],
+    [/^(migrating|importing) slots? (.*)$/, (mark, ranges) => everySlot(ranges, (slot) => facts.open.has(`${mark} ${slot}`))],
+    ...Object.values(ACTIVITIES).map((pattern) => [pattern, () => facts.up && ACTIVITIES[facts.activity]?.test(tag)]),
     [
       FLAG_TAG,
       (flag, who) => {
@@ -75,11 +96,16 @@ function nodeErrors({ name, isGone, role, tags, marks }, world) {
     plain: suspects(world, node).length,
     outage: hasOutage || !facts.ok,
     vote: ["candidate", "election"].includes(facts.election),
+    busy: facts.up && facts.activity,
+    migration: facts.open.size,
+    [statusOf(facts)]: true,
     cut: [...world.cuts].some((path) => path.split(" ").includes(`${node}`)),
     impaired: past.some(({ is, from, to, amount }) => is === "impairment" && amount && [from, to].includes(node)),
   };
   return [
     !isRoleTrue && `${name} is shown as ${role}`,
+    markFacts.busy && !marks.includes("busy") && !tags.some((tag) => ACTIVITIES[facts.activity].test(tag)) &&
+      `${name} is not shown as ${facts.activity}`,
     hasOutage && !showsOutage && `the outage at ${name} is missing`,
     isFailed && !marks.includes("fail") && !tags.some((tag) => tag.startsWith("✕")) && `${name} lacks its FAIL flag`,
     ...tags.map((tag) => !isTagTrue(tag, node, world) && `${name} shows "${tag}"`),

@@ -8,7 +8,7 @@ function opening(run, at) {
   const nodes = run.opening.nodes.map(({ up, ok, master, epoch, slots }) => {
     const owned = new Uint8Array(SLOTS);
     for (const [first, last] of slots) owned.fill(1, first, last + 1);
-    return { up, ok, master, epoch, owned, how: null, flags: new Map(), keys: new Map(), election: null };
+    return { up, ok, master, epoch, owned, how: null, flags: new Map(), open: new Set(), keys: new Map(), election: null };
   });
   // `assigned` has the owner of each slot in a node's view, counted from 1, or 0.
   const assigned = new Uint16Array(SLOTS);
@@ -42,6 +42,18 @@ function apply(world, event) {
       self.owned.fill(0);
       self.assigned.fill(0);
       return Object.assign(self, { up: true, ok: false, master: null, epoch: 0, flags: new Map(), election: null });
+    case "identity":
+      return (self.hasRun = true);
+    case "membership":
+      return (self.membership = event.membership);
+    case "activity":
+      return (self.activity = event.activity);
+    case "migrating":
+    case "importing":
+      return self.open.add(`${event.is} ${event.slot}`);
+    case "not-migrating":
+    case "not-importing":
+      return self.open.delete(`${event.is.slice(4)} ${event.slot}`);
     case "state":
       return (self.ok = event.ok);
     case "suspect":
@@ -83,15 +95,27 @@ function apply(world, event) {
   }
 }
 
+// Returns the changes to single slots as events. They are stored as series with the differences of their times.
+function slotEvents({ slot_changes: series }) {
+  return series.flatMap(({ node, is, peer, first, times }) => {
+    let at = 0;
+    return times.map((gap, index) => {
+      const slot = first + index;
+      return { at: (at += gap), node, is: is === "owner" ? "slots" : is, slot, runs: [[slot, slot]], to: peer };
+    });
+  });
+}
+
 // Yields the facts just before time `at`, and again after each event with that timestamp. Process
 // events and failure reports come before the other events of an instant, which they cause.
 export function* replay(run, at) {
   const world = opening(run, at);
   const rank = ({ is }) => ({ fault: 0, impairment: 0, up: 0, down: 0, reported: 1, missing: 3, lost: 3 })[is] ?? 2;
-  for (const event of run.events.filter((event) => event.at <= at).sort((a, b) => a.at - b.at || rank(a) - rank(b))) {
+  const events = [...slotEvents(run), ...run.events].filter((event) => event.at <= at);
+  for (const event of events.sort((a, b) => a.at - b.at || rank(a) - rank(b))) {
     if (event.at === at) yield world;
     apply(world, event);
-    world.past.push(event);
+    if (event.slot === undefined) world.past.push(event);
   }
   yield world;
 }

@@ -9,6 +9,7 @@
 //! *Architecture invariant:* this module never parses log lines, and recording does not change the
 //! run. Layout, colours and files belong to the reports.
 
+mod activities;
 mod captions;
 pub(crate) mod causes;
 pub(crate) mod clients;
@@ -23,6 +24,7 @@ pub mod format;
 pub mod formatter;
 mod in_flight;
 mod key_samples;
+mod node_samples;
 mod observation;
 mod observed;
 mod operations;
@@ -48,6 +50,7 @@ pub(crate) mod timeline;
 pub mod why;
 pub(crate) mod writes;
 
+pub use crate::trace::activities::{ActivityChange, NodeActivity};
 pub use crate::trace::captions::{PlaybackCaption, captions};
 pub use crate::trace::causes::CausalGraph;
 pub use crate::trace::causes::impairments::NoReplyCause;
@@ -58,6 +61,7 @@ pub use crate::trace::event::{EventKind, TraceEvent};
 pub use crate::trace::failed_syncs::{FailedSync, FailedSyncEnd, describe_sync_failure};
 pub use crate::trace::in_flight::InFlight;
 pub use crate::trace::key_samples::KeySample;
+pub use crate::trace::node_samples::{OpenSlotChange, SlotMark};
 pub use crate::trace::observation::{AbortStatus, Observation};
 pub use crate::trace::observed::{ObservedTrace, ScriptEntry, ScriptLog};
 pub use crate::trace::outage_reason::OutageReason;
@@ -87,6 +91,7 @@ use crate::trace::clients::ClientTraffic;
 use crate::trace::deliveries::DeliveryObserver;
 use crate::trace::dual_masters::DualMasterPeriod;
 use crate::trace::key_samples::KeySampler;
+use crate::trace::node_samples::PendingShutdown;
 use crate::trace::operations::Operations;
 use crate::trace::recorder::{Recorder, ScriptRecorder};
 use crate::trace::shard::{Failover, FailureHistory};
@@ -132,6 +137,8 @@ pub struct Trace<'a> {
     /// Sampled values of the keys used in the script's commands. Empty unless they were
     /// [requested](RecordingOptions::samples_keys).
     pub key_samples: Vec<KeySample>,
+    /// The slots that each node opens and closes. In a simulated run, they are sampled with the keys.
+    pub open_slot_changes: Vec<OpenSlotChange>,
     /// The keys that were lost or stranded.
     pub data: DataRecord,
     /// The steps that have failed without a check, in the order of the script.
@@ -144,12 +151,15 @@ pub struct Trace<'a> {
     node_by_id: BTreeMap<NodeIx, NodeNo>,
     /// The most recent ID of each node.
     ids: BTreeMap<NodeNo, NodeId>,
+    /// Every ID that a node has ever had.
+    all_ids: BTreeMap<NodeIx, NodeId>,
     /// Lists of nodes that notices refer to.
     node_lists: BTreeMap<GroupIx, Vec<NodeIx>>,
     real_servers: Option<String>,
     reschedulings: BTreeMap<usize, Rescheduling>,
     impairments: ImpairmentIndex,
     tasks: TaskHistory,
+    shutdowns: Vec<PendingShutdown>,
     failures: FailureHistory,
     script_writes: ScriptWrites,
     /// The open slots of the nodes that run at the end.
@@ -170,7 +180,8 @@ pub struct RecordingOptions {
     pub records_rejections: bool,
     /// Whether to record the delivery of each bus message.
     pub records_deliveries: bool,
-    /// Whether to sample the keys that the script's commands name, and the copies of its writes.
+    /// Whether to sample the keys that the script's commands name, the copies of its writes, open
+    /// slots and pending shutdowns.
     pub samples_keys: bool,
 }
 
@@ -329,16 +340,19 @@ impl<'a> Trace<'a> {
             violations: Vec::new(),
             deliveries: Deliveries::default(),
             key_samples: Vec::new(),
+            open_slot_changes: recorder.node_samples.slot_changes,
             data: DataRecord::default(),
             failed_steps: Vec::new(),
             differences: Vec::new(),
             initial_view: recorder.initial_view,
             node_by_id: recorder.node_by_id,
             ids: recorder.ids,
+            all_ids: recorder.all_ids,
             node_lists: recorder.node_lists,
             real_servers: recorder.real_servers,
             reschedulings: recorder.reschedulings.by_event,
             tasks: TaskHistory::default(),
+            shutdowns: recorder.node_samples.shutdowns,
             failures: FailureHistory::default(),
             script_writes: ScriptWrites::default(),
             open_slots: recorder.service.open_slots(),
@@ -419,6 +433,12 @@ impl<'a> Trace<'a> {
     #[must_use]
     pub fn id(&self, node: NodeNo) -> Option<NodeId> {
         self.ids.get(&node).copied()
+    }
+
+    /// Returns every ID that a node has had, with its interned form.
+    pub fn ids_of(&self, node: NodeNo) -> impl Iterator<Item = (NodeIx, NodeId)> {
+        let own = self.node_by_id.iter().filter(move |&(_, &owner)| owner == node);
+        own.map(|(&name, _)| (name, self.all_ids[&name]))
     }
 
     /// Returns the members of a node list that a notice refers to.

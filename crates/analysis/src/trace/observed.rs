@@ -153,6 +153,9 @@ impl<'a> ObservedTrace<'a> {
 
     /// Adds a change in a node's treatment of clients to the current event.
     pub fn push_service_change(&mut self, node: NodeNo, update: ServiceUpdate<'_>) {
+        if let ServiceUpdate::Admission(admission) = update {
+            self.recorder.node_samples.record_observed(self.at, node, admission);
+        }
         self.recorder.update_side_records(self.at, &RecordPayload::Service(node, update));
     }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use crate::trace::commands::{CliExit, CliOutcome, RunningClis, ScriptInput};
 use crate::trace::event::{EventKind, TraceEvent};
 use crate::trace::key_samples::KeySampler;
+use crate::trace::node_samples::NodeSampler;
 use crate::trace::rescheduling::Reschedulings;
 use crate::trace::stale_addresses::AddressWatch;
 use crate::trace::stalls::StallLog;
@@ -40,6 +41,7 @@ pub(super) struct Recorder {
     pub(super) workloads: Vec<WorkloadSummary>,
     pub(super) node_by_id: BTreeMap<NodeIx, NodeNo>,
     pub(super) ids: BTreeMap<NodeNo, NodeId>,
+    pub(super) all_ids: BTreeMap<NodeIx, NodeId>,
     pub(super) node_lists: BTreeMap<GroupIx, Vec<NodeIx>>,
     /// The number of nodes that must be healthy before recording starts. Until then, startup
     /// notices from a pre-formed cluster only update the initial view.
@@ -59,6 +61,7 @@ pub(super) struct Recorder {
     pub(super) writes: Option<WriteLog>,
     /// Samples the values of keys used in commands, if sampling is enabled.
     pub(super) keys: Option<KeySampler>,
+    pub(super) node_samples: NodeSampler,
 }
 
 impl Recorder {
@@ -82,6 +85,7 @@ impl Recorder {
     pub(super) fn update_side_records(&mut self, at: Time, payload: &RecordPayload<'_>) {
         self.service.apply(at, payload);
         self.stall_log.record(at, payload);
+        self.node_samples.record(at, payload);
     }
 
     /// Stores an event, or applies it to the initial view if recording has not started. Recording
@@ -255,6 +259,7 @@ impl Recorder {
             Notice::OwnId(name) => {
                 self.node_by_id.insert(name, node);
                 self.ids.insert(node, ids.id(name));
+                self.all_ids.insert(name, ids.id(name));
             }
             Notice::EndOfBatch => {
                 self.loading.remove(&node);
@@ -398,7 +403,9 @@ impl SinkHooks for ScriptRecorder<'_> {
     }
 
     fn wants_inspection(&mut self) -> bool {
-        self.options.condition.is_some() || self.inspects_links()
+        let samples_nodes =
+            self.options.samples_keys && self.recorder.borrow().node_samples.is_needed();
+        self.options.condition.is_some() || samples_nodes || self.inspects_links()
     }
 
     fn inspects_links(&mut self) -> bool {
@@ -423,6 +430,9 @@ impl SinkHooks for ScriptRecorder<'_> {
             }
         }
 
+        if self.options.samples_keys {
+            self.recorder.borrow_mut().node_samples.sample(world);
+        }
         self.recorder.borrow_mut().scan_addresses(world);
 
         // A condition is evaluated whenever it may have changed, but a query only once per period.

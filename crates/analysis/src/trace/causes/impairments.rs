@@ -124,7 +124,7 @@ enum ImpairmentSeries {
 #[derive(Debug, Default)]
 pub(in crate::trace) struct ImpairmentIndex {
     index: BTreeMap<ImpairmentSeries, Vec<usize>>,
-    stall_log: StallLog,
+    pub(in crate::trace) stall_log: StallLog,
 }
 
 impl ImpairmentIndex {

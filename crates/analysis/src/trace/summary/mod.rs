@@ -23,7 +23,7 @@ use crate::trace::operations::ClusterChange;
 use crate::trace::operations::NodeChange::{Demoted, Started};
 use crate::trace::phases::{Outage, PhaseKind};
 use crate::trace::summary::fact::{SummaryFact, TimedFact};
-use crate::trace::{FailedSync, FailedSyncEnd, Trace, data_loss};
+use crate::trace::{FailedSync, FailedSyncEnd, Timeline, Trace, data_loss};
 use sim_core::{Defect, SharedSort, Span};
 use sim_engine::NodeNo;
 use sim_node::SyncFailure;
@@ -47,13 +47,27 @@ pub fn format_duration(span: Span) -> String {
 /// responded, what became of the writes, and what is unfinished.
 #[must_use]
 pub fn opening_sentences(trace: &Trace<'_>, outages: &[Outage], names: &DisplayNames) -> String {
+    print_opening(trace, outages, &sentences::FactPrinter::new(trace, names))
+}
+
+/// Like [`opening_sentences`], but with the names and the time zero of `timeline`.
+#[must_use]
+pub fn opening_of_timeline(trace: &Trace<'_>, outages: &[Outage], timeline: &Timeline) -> String {
+    let printer = sentences::FactPrinter::with_origin(trace, &timeline.names, timeline.time_origin);
+    print_opening(trace, outages, &printer)
+}
+
+fn print_opening(
+    trace: &Trace<'_>,
+    outages: &[Outage],
+    printer: &sentences::FactPrinter<'_>,
+) -> String {
     let conditions = initial_facts(trace);
     let events = timed_facts(trace, outages);
     let results = final_facts(trace, outages, &events);
     let failures = failed_step_facts(trace);
     let lost_at = data_loss::time_of_losses(trace);
 
-    let printer = sentences::FactPrinter::new(trace, names);
     let mut limit = events.len().clamp(FACTS_MIN, FACTS_MAX);
     loop {
         let mut facts = merge::truncate_facts(&events, limit);

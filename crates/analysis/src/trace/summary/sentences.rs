@@ -31,7 +31,15 @@ enum FactText {
 
 impl<'a> FactPrinter<'a> {
     pub(super) fn new(trace: &'a Trace<'a>, names: &'a DisplayNames) -> FactPrinter<'a> {
-        FactPrinter { trace, names, time_origin: TimelineAnnotations::of(trace).time_origin(trace) }
+        FactPrinter::with_origin(trace, names, TimelineAnnotations::of(trace).time_origin(trace))
+    }
+
+    pub(super) fn with_origin(
+        trace: &'a Trace<'a>,
+        names: &'a DisplayNames,
+        time_origin: Time,
+    ) -> FactPrinter<'a> {
+        FactPrinter { trace, names, time_origin }
     }
 
     pub(super) fn print(&self, conditions: &[SummaryFact<'_>], facts: &[TimedFact<'_>]) -> String {

@@ -100,6 +100,11 @@ impl TimelineAnnotations {
         losses.chain(outage).chain(lost_keys).fold(action, Time::min)
     }
 
+    /// Counts the start of the servers and the creation of the cluster as actions.
+    pub(super) fn include_startup(&mut self, trace: &Trace<'_>) {
+        self.first_action = self.find_first_action(trace, 0);
+    }
+
     /// Returns the index of the first action from `start` on, or the number of events if none.
     fn find_first_action(&self, trace: &Trace<'_>, start: usize) -> usize {
         let events = &trace.events;

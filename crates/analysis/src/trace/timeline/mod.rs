@@ -79,9 +79,20 @@ impl TimelineRow {
 impl Timeline {
     #[must_use]
     pub fn of(trace: &Trace<'_>) -> Timeline {
+        Timeline::with_annotations(trace, &TimelineAnnotations::of(trace))
+    }
+
+    /// Like [`Timeline::of`], but if the script builds its cluster, time zero is its first start.
+    #[must_use]
+    pub fn with_startup(trace: &Trace<'_>) -> Timeline {
+        let mut annotations = TimelineAnnotations::of(trace);
+        annotations.include_startup(trace);
+        Timeline::with_annotations(trace, &annotations)
+    }
+
+    fn with_annotations(trace: &Trace<'_>, annotations: &TimelineAnnotations) -> Timeline {
         // Group the events into rows, and keep the view from just before the first fault.
-        let annotations = TimelineAnnotations::of(trace);
-        let mut builder = TimelineBuilder::new(trace, &annotations, None);
+        let mut builder = TimelineBuilder::new(trace, annotations, None);
         let mut opening_view = None;
         for (index, event) in trace.events.iter().enumerate() {
             if index == annotations.first_action {
