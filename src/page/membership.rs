@@ -13,7 +13,7 @@ use crate::page::selection::ShownNodes;
 use sim_analysis::trace::{EventKind, Trace, TraceEvent};
 use sim_core::{NodeIx, SLOTS};
 use sim_engine::{NodeNo, View};
-use sim_node::Notice;
+use sim_node::{AdminCommand, Notice};
 
 /// On a page with more nodes, only the status is reported. The lists would grow with its cube.
 const DETAILED_MAX: usize = 20;
@@ -60,6 +60,8 @@ struct TrackedNode {
     slot_count: usize,
     /// True if it has been forgotten or reset since it was last added to a table.
     is_leaving: bool,
+    /// True if its latest administrative command is CLUSTER RESET.
+    is_resetting: bool,
     /// True if it has started with a nodes.conf that no earlier process of the run has written.
     has_prepared_table: bool,
     reported: PageMembership,
@@ -135,7 +137,15 @@ impl<'a> MembershipTracker<'a> {
             EventKind::Notice(_, Notice::NodeAdded(id)) => {
                 self.add_peer(node, id, event.is_loaded_state);
             }
-            EventKind::Notice(_, Notice::Forgotten(id)) => self.forget_peer(node, id),
+            EventKind::Notice(_, Notice::AdminCommandReceived(command)) => {
+                self.nodes[node].is_resetting = command == AdminCommand::Reset;
+                return;
+            }
+            EventKind::Notice(_, Notice::Forgotten(id)) => {
+                // After a reset that was refused, gossip can still make the node forget a peer.
+                let is_reset = self.nodes[node].is_resetting && event.sender.is_none();
+                self.forget_peer(node, id, is_reset);
+            }
             // Slots only matter to a node that knows no other.
             EventKind::Notice(_, Notice::Slots { .. }) if self.nodes[node].knows.is_clear() => {}
             _ => return,
@@ -173,11 +183,16 @@ impl<'a> MembershipTracker<'a> {
         self.nodes[peer].is_leaving &= is_loaded;
     }
 
-    fn forget_peer(&mut self, node: usize, id: NodeIx) {
+    fn forget_peer(&mut self, node: usize, id: NodeIx, is_reset: bool) {
         self.nodes[node].handshakes.retain(|&pending| pending != id);
         let Some(peer) = self.owner_of(id) else { return };
         self.set_knows(node, peer, false);
-        self.nodes[peer].is_leaving = true;
+        if is_reset {
+            self.established.remove(node);
+            self.nodes[node].is_leaving = true;
+        } else {
+            self.nodes[peer].is_leaving = true;
+        }
     }
 
     /// Returns the displayed node that has this ID now.
@@ -235,6 +250,7 @@ impl<'a> MembershipTracker<'a> {
             // One master with all slots is a cluster.
             self.established.insert(node);
         } else if own.slot_count == 0 && self.established.contains(node) {
+            // The reset of a real server has no notice.
             self.established.remove(node);
             own.is_leaving = true;
         }
@@ -294,7 +310,9 @@ impl<'a> MembershipTracker<'a> {
         let witnesses = self.witnesses(node, cluster);
         let known_to = &self.nodes[node].known_to;
         if witnesses.is_clear() {
-            return known_to.is_clear() && !self.established.contains(node);
+            // While all witnesses are down, their last decision stands.
+            let was_outside = self.nodes[node].reported.status == MembershipStatus::Outside;
+            return (was_outside || known_to.is_clear()) && !self.established.contains(node);
         }
         witnesses.is_disjoint(known_to)
     }

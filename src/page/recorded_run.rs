@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use crate::page::clients::ClientActivity;
+use crate::page::selection::shown_timeline;
 use crate::page::{CliRun, PageData, PageLogEntry, PageRun, ScriptRow};
 use sim_analysis::trace::{RecordingOptions, Timeline, Trace};
 use sim_core::Time;
@@ -82,7 +83,7 @@ impl<'a> RecordedRun<'a> {
         let mut logs =
             LogCollector { entries: Vec::new(), clients: ClientActivity::default(), sink };
         let trace = run(&options, &mut logs)?;
-        let timeline = Timeline::with_startup(&trace);
+        let timeline = shown_timeline(&trace);
         Ok(RecordedRun { trace, timeline, logs: logs.entries, clients: logs.clients })
     }
 

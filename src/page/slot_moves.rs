@@ -181,6 +181,23 @@ mod tests {
     }
 
     #[test]
+    fn merged_moves_keep_their_own_times() {
+        let mut all = PageEvents::default();
+        for (at, slot) in [(10, 5), (20, 6), (20, 7), (30, 8)] {
+            let runs = vec![(slot, slot)];
+            all.add(PageEvent::new(
+                at,
+                PageEventKind::Slots { node: 7, runs, from: None, to: None },
+            ));
+        }
+
+        let (events, earlier) = all.finish();
+        assert_eq!(Vec::from_iter(events.iter().map(|event| event.at)), [30]);
+        let earlier = Vec::from_iter(earlier.iter().map(|change| (change.at.0, change.slot)));
+        assert_eq!(earlier, [(10, 5), (20, 6), (20, 7)]);
+    }
+
+    #[test]
     fn moves_outside_the_window_stay_separate() {
         let moves = [
             Move { at: Time(10), seen_by: 7, from: 0, to: 1, slots: vec![5..=5] },

@@ -1,11 +1,14 @@
 // Checks that nothing in the viewer is clipped or covered, on its own and when it is embedded.
 
+/* global showRuns -- This runs in the page. */
+
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 
 import { axeViolations } from "./browser.mjs";
-import { atEveryStep, open, stepTo, write, writeSteps } from "./pages.mjs";
+import { atEveryStep, directory, open, stepTo, write, writeSteps } from "./pages.mjs";
 
 const minority = write("@minority_with_clients", "minority");
 const nineNodes = write("teaching/lessons/11-wait-said-1.toml", "nine");
@@ -75,6 +78,46 @@ for (const [screen, width, height, addresses] of SCREENS) {
     }
   });
 }
+
+// Returns a page on which a spare node joins, gets slots and leaves, and a master restarts with a large dataset.
+function lifeCycle() {
+  const cli = (command) => `redis-cli --cluster ${command}`;
+  const move = (from, to) =>
+    cli(`reshard 127.0.0.1:7000 --cluster-from {${from}.id} --cluster-to {${to}.id} --cluster-slots 20 --cluster-yes`);
+  const steps = ["start 7006", cli("add-node 127.0.0.1:7006 127.0.0.1:7000"), "wait 10s", move(7000, 7006), "wait 1s"];
+  steps.push(move(7006, 7000), "wait 1s", cli("del-node 127.0.0.1:7000 {7006.id}"), "restart 7001", "wait 1m");
+  const file = join(directory, "life-cycle.toml");
+  writeFileSync(
+    file,
+    `config.cluster-node-timeout = 4000
+network.latency = "20us..50us"
+cluster = { masters = 3, replicas-per-master = 1, formed = true }
+data.size = "1gb"
+node = [{ port = 7006 }, { port = 7007 }]
+script.steps = ${JSON.stringify(steps)}`,
+  );
+  return write(file, "life-cycle");
+}
+
+// Runs in the page. Returns the times of the changes of membership and activity, and of some moves of slots.
+function lifeCycleTimes() {
+  const [{ run }] = showRuns.current.views;
+  const changes = run.events.filter(({ is }) => is === "membership" || is === "activity");
+  return [...changes, ...run.reshards.map(({ moves }) => moves[10])].map(({ at }) => at);
+}
+
+test("joining, leaving and busy nodes and moving slots fit on a laptop and on a phone", async (t) => {
+  const address = lifeCycle();
+  const page = await open(t, "about:blank");
+  for (const [width, height, url] of [[1280, 800, address], [390, 664, address], [390, 380, embedded(address)]]) {
+    await page.setViewportSize({ width, height });
+    await page.goto(url);
+    const errors = await page.evaluate(
+      `(${lifeCycleTimes})().flatMap((at) => (showRuns.current.seek(at), (${layoutErrors})()))`,
+    );
+    assert.deepEqual(errors, [], `${width}x${height}`);
+  }
+});
 
 test("every milestone has a name, at least while it is the current one", async (t) => {
   const page = await open(t, minority, { viewport: { width: 1280, height: 800 } });

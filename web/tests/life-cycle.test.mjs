@@ -187,6 +187,17 @@ test("a node with a new ID is no member, although its old ID is listed", async (
   assert.deepEqual([after.nodes[6].id, after.nodes[6].tags], ["", ["not started"]]);
 });
 
+test("a reset removes only its own node, and a forgotten node stays out while the others are down", async (t) => {
+  const page = await open(t, "about:blank");
+  const histories = async (name, steps) => {
+    const run = await show(page, pageOf(name, withSpare(steps, "cluster = { masters = 3, formed = true }")));
+    return ["7000", "7001", "7002"].map((port) => historyOf(run, port));
+  };
+  assert.deepEqual(await histories("reset", ["kill 7000 7001", "on 7002 cluster reset", "wait 1s"]), [[], [], ["leaving"]]);
+  const forget = ["kill 7001 7002", "on 7000 cluster forget {7002.id}", "wait 1s", "kill 7000", "wait 1s"];
+  assert.deepEqual(await histories("forget", forget), [[], [], ["outside"]]);
+});
+
 for (const version of ["6.2.3", "valkey-8.1"]) {
   test(`open slots stay in the picture while the cluster is down, in ${version}`, async (t) => {
     const page = await open(t, "about:blank");
@@ -220,6 +231,23 @@ test("a reshard of a third of the slots shows its progress, and is quick to draw
   assert.deepEqual((await screenAt(page, until)).arrows, []);
   assert.ok(cpuMs / times.length < 200, `a jump backwards takes ${cpuMs / times.length} ms`);
 });
+
+for (const version of ["6.2.3", "redis-8.10"]) {
+  test(`a run that ends during a reshard shows the same moments as a longer one, in ${version}`, async (t) => {
+    const page = await open(t, "about:blank");
+    const cluster = SHARDS.replace(" }", `, version = "${version}" }`);
+    const endingAfter = (wait) => pageOf("cut-short", withSpare([...ADD_NODE, `after 1ms ${reshard(200, "all")}`, wait], cluster));
+    const [{ at, until }] = (await show(page, endingAfter("wait 20s"))).reshards;
+    const length = Math.round((0.8 * (until - at)) / 1000);
+    const times = [0.3, 0.6, 0.9, 0.97].map((fraction) => at + Math.round(fraction * length * 1000));
+    const screens = () => Array.fromAsync(times, (time) => screenAt(page, time, "7001"));
+
+    const expected = await screens();
+    assert.match(expected.at(-1).progress, /^\d+ of 200 slots moved$/);
+    await show(page, endingAfter(`wait ${length}ms`));
+    assert.deepEqual(await screens(), expected);
+  });
+}
 
 const LARGE = `cluster = { masters = 3, replicas-per-master = 1, formed = true, version = "redis-7.4" }
 data = { size = "20gb", writes = "50kb" }`;

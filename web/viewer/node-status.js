@@ -3,6 +3,7 @@
 import { slotCount } from "#web/viewer/util.js";
 
 /** @import { Node } from "../picture/types.d.ts" */
+/** @import { Context } from "./clients.js" */
 /** @import { NodeState } from "./host.d.ts" */
 /** @import { State } from "./state.js" */
 
@@ -54,12 +55,11 @@ export function nodeState(state, node) {
 
 /**
  * Returns the tags of a node that is not simply a member. The first one is its status.
- * @param {State} state
+ * @param {Context} context
  * @param {number} node
- * @param {(node: number) => string} label
  * @returns {NonNullable<Node["badges"]>}
  */
-export function membershipTags(state, node, label) {
+export function membershipTags({ state, label, isBrief }, node) {
   const { how, membership } = state.nodes[node];
   const { status, known_to: knownTo = [], unknown_to: unknownTo = [], lacks = [] } = membership;
   const witnesses = knownTo.length + unknownTo.length;
@@ -71,7 +71,7 @@ export function membershipTags(state, node, label) {
     tags.push({ tone: "outside", text: "not a member" });
   } else if (status !== "member") {
     tags.push({ tone: status, text: status });
-    const isNamed = knownTo.length > 0 && knownTo.length <= NAMED_MAX;
+    const isNamed = knownTo.length > 0 && knownTo.length <= (isBrief ? 1 : NAMED_MAX);
     const who = isNamed ? knownTo.map(label).join(", ") : `${knownTo.length} of ${witnesses}`;
     if (unknownTo.length) tags.push({ tone: status, text: `known to ${who}` });
     else if (lacks.length) tags.push({ tone: status, text: `knows ${witnesses - lacks.length} of ${witnesses}` });

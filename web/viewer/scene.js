@@ -102,7 +102,7 @@ function nodeOf(context, node, flags) {
   const { state, label, isBrief } = context;
   const { up, how, isStarting, keys, membership } = state.nodes[node];
   const activity = activityOf(state, node);
-  const badges = [...slotTags(context, node), ...openSlotTags(state, node), ...membershipTags(state, node, label)];
+  const badges = [...slotTags(context, node), ...openSlotTags(state, node), ...membershipTags(context, node)];
   if (activity) badges.push({ tone: "busy", text: isBrief ? activity.word : activity.label });
   const { zone } = state.run.data.nodes[node];
   if (zone) badges.unshift({ tone: "zone", text: `in ${zone}` });

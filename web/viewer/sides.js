@@ -64,7 +64,7 @@ export function rivalsOf(state, node) {
 
 /**
  * Groups nodes by shard. The initial master stays at the top, so that a failover moves no node. Nodes outside the
- * cluster come last, and fill both rows if the others do.
+ * cluster fill the gaps in the row of replicas, because a phone has no room for more columns.
  * @param {State} state
  * @param {number[]} nodes
  */
@@ -80,8 +80,12 @@ export function shardsOf(state, nodes) {
   }
   const columns = [...shards].sort(([a], [b]) => a - b).map(([, shard]) => shard);
 
-  const rows = columns.some(({ bottom }) => bottom.length) ? 2 : 1;
-  while (outside.length) columns.push({ top: outside.splice(0, 1), bottom: outside.splice(0, rows - 1) });
+  const hasTwoRows = columns.some(({ bottom }) => bottom.length);
+  for (const node of outside) {
+    const vacant = hasTwoRows && columns.find(({ bottom }) => !bottom.length);
+    if (vacant) vacant.bottom.push(node);
+    else columns.push({ top: [node], bottom: [] });
+  }
   return columns;
 }
 
