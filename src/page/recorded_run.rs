@@ -9,7 +9,10 @@ use crate::page::{CliRun, PageData, PageLogEntry, PageRun, ScriptRow};
 use sim_analysis::trace::{RecordingOptions, Timeline, Trace};
 use sim_core::Time;
 use sim_engine::NodeNo;
-use sim_runner::{CliStart, LiveLogs, Options, Record, RecordEvent, Sink, SinkHooks, StepProgress};
+use sim_runner::{
+    CliProgress, CliStart, Job, LiveLogs, Options, Record, RecordEvent, Sink, SinkHooks,
+    StepProgress,
+};
 use sim_scenario::plan::{Plan, PlannedStep};
 
 /// A completed run, ready to be rendered.
@@ -56,6 +59,10 @@ impl SinkHooks for LogCollector<'_> {
     fn cli_started(&mut self, start: &CliStart) {
         self.clients.cli_started(start);
         self.sink.hooks().cli_started(start);
+    }
+
+    fn cli_progress(&mut self, at: Time, job: Job, progress: CliProgress<'_>) {
+        self.clients.terminals.cli_progress(at.0, job, progress);
     }
 }
 

@@ -2,18 +2,22 @@
 
 use toml_edit::{Document, DocumentMut, Item, Value};
 
-use crate::playground::PageErrors;
 use crate::playground::error::{self, PageError};
 use crate::playground::step_list::{StepList, multiline_string, replace_value};
+use crate::playground::{PageErrors, load_to_run, new_node};
 use sim_core::Span;
+use sim_scenario::diagnostic::Topic;
 use sim_scenario::durations::human_readable;
-use sim_scenario::plan::PlannedStep;
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::detached::wait_duration;
 use sim_scenario::step::{NodeCount, Pattern, Step};
 use sim_scenario::{Source, load, parse, steps_only, units};
 
 /// How long the script keeps running after the last action, so that its effects can be observed.
 const TRAILING_WAIT: Span = Span::secs(60);
+
+const NEW_SERVER_HINT: &str =
+    "check the node's name, or start a new server first with `redis-server PORT/redis.conf`";
 
 /// Inserts a step `at_micros` into a script that lasts `script_micros`, extending it if necessary.
 /// If `step` has several lines, the extra lines are passed to redis-cli as input.
@@ -26,17 +30,19 @@ pub(super) fn insert_step(
     let mut document = read(text)?;
     let original = load("scenario", text.as_bytes(), &[]).ok();
 
+    if let Some(port) = original.as_ref().and_then(|plan| new_node::undeclared_port(step, plan)) {
+        new_node::declare(&mut document, port);
+    }
+
     // Round up to whole milliseconds so that the step runs after everything the user has already
     // seen.
     let delay = Span::millis(at_micros.div_ceil(1_000).max(1));
 
     // A step's position seeds its random choices, so the new step must not count.
     let mut max_preceding = usize::MAX;
-    if let Some(plan) = &original
-        && (plan.inserted_steps > 0 || plan.steps.iter().any(is_seeded_by_position))
-    {
-        max_preceding = plan.inserted_steps;
-        document["script"]["inserted"] = toml_edit::value(max_preceding as i64 + 1);
+    if let Some(inserted) = original.as_ref().and_then(inserted_steps) {
+        max_preceding = inserted;
+        document["script"]["inserted"] = toml_edit::value(inserted as i64 + 1);
     }
 
     let mut steps = StepList::of(&mut document).ok_or_else(missing_steps_error)?;
@@ -56,12 +62,44 @@ pub(super) fn insert_step(
 
     // Reject the edit if it would make a valid scenario invalid.
     let changed = document.to_string();
-    if let Err(rejected) = load("scenario", changed.as_bytes(), &[])
+    if let Err(mut rejected) = load("scenario", changed.as_bytes(), &[])
         && original.is_some()
     {
+        for error in &mut rejected.diagnostics {
+            if matches!(error.topic, Topic::UnknownNode | Topic::NeverStarted) {
+                error.hint = Some(NEW_SERVER_HINT.to_owned());
+            }
+        }
         return Err(error::without_locations(&rejected));
     }
     Ok(changed)
+}
+
+/// Removes the user's steps that are due later than `at_micros`.
+pub(super) fn discard_later_steps(text: &str, at_micros: u64) -> Result<String, PageErrors> {
+    let mut document = read(text)?;
+    let inserted = inserted_steps(&load_to_run("scenario", text)?);
+    let max_preceding = inserted.unwrap_or(usize::MAX);
+
+    let mut steps = StepList::of(&mut document).ok_or_else(missing_steps_error)?;
+    let texts = steps.texts();
+    let first = insertion_index(&texts, Span(at_micros), max_preceding);
+    let end = insertion_index(&texts, Span(u64::MAX), max_preceding);
+    for index in (first..end).rev() {
+        steps.remove(index);
+    }
+
+    if inserted.is_some() {
+        let kept = texts[..first].iter().filter(|step| !step.starts_with('>')).count();
+        document["script"]["inserted"] = toml_edit::value(kept as i64);
+    }
+    Ok(document.to_string())
+}
+
+/// Returns the value of `inserted`, if the script needs to keep count.
+fn inserted_steps(plan: &Plan) -> Option<usize> {
+    let keeps_count = plan.inserted_steps > 0 || plan.steps.iter().any(is_seeded_by_position);
+    keeps_count.then_some(plan.inserted_steps)
 }
 
 fn is_seeded_by_position(planned: &PlannedStep) -> bool {

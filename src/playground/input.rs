@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::playground::error::PageError;
-use crate::playground::{PageErrors, load_to_run};
+use crate::playground::{PageErrors, load_to_run, new_node};
 use sim_core::{Span, args};
 use sim_node::clients::command;
 use sim_scenario::durations::human_readable;
@@ -16,23 +16,42 @@ const WAIT_MAX: Span = Span::secs(600);
 #[derive(Debug, Serialize)]
 #[serde(tag = "is", rename_all = "kebab-case")]
 pub(super) enum TypedInput {
-    /// Input for redis-cli, which may still need the address of the selected node.
-    Command,
-    /// A step to add to the script as it is.
-    Step { has_output: bool },
+    /// Input for the open redis-cli, or a command that may still need the selected node's address.
+    /// `is_interactive` is true for a command line of redis-cli that can prompt or run for long.
+    Command { text: String, is_interactive: bool },
+    /// A step to add to the script.
+    Step { text: String, has_output: bool },
     /// A wait, which only advances the page's clock.
     Wait { duration_us: u64 },
+}
+
+impl TypedInput {
+    fn command(text: &str) -> TypedInput {
+        TypedInput::Command { text: text.to_owned(), is_interactive: false }
+    }
 }
 
 pub(super) fn interpret(text: &str, line: &str) -> Result<TypedInput, PageErrors> {
     let plan = load_to_run("scenario", text)?;
     let context = Context { roster: &plan.roster, start: plan.header.start };
+    // A line from a tutorial can have the prompt of a shell or of redis-cli.
+    let normalised = step::normalise_with_names(Line::detached(line), context.roster);
+    let line = normalised.as_ref().map_or(line, |normalised| &normalised.text);
+    if let Some(input) = line.strip_prefix("> ") {
+        return Ok(TypedInput::command(input));
+    }
+    if let Some(prompt) = step::redis_prompt(line) {
+        return Ok(TypedInput::command(&line[prompt.input_start..]));
+    }
+
     let Some(step) = parse(line, context) else {
         // Adding an invalid step reports its error, and the server rejects an invalid command.
-        if starts_like_step(line) {
-            return Ok(TypedInput::Step { has_output: false });
+        if !starts_like_step(line) {
+            return Ok(TypedInput::command(line));
         }
-        return Ok(TypedInput::Command);
+        let has_output =
+            !line.starts_with("start ") && new_node::undeclared_port(line, &plan).is_some();
+        return Ok(TypedInput::Step { text: line.to_owned(), has_output });
     };
 
     match step {
@@ -40,14 +59,19 @@ pub(super) fn interpret(text: &str, line: &str) -> Result<TypedInput, PageErrors
             if matches!(cli.mode, CliRunMode::Foreground | CliRunMode::Direct(None))
                 && cli.targets.is_none() =>
         {
-            Ok(TypedInput::Command)
+            let is_interactive =
+                cli.is_session() || cli.is_cluster_manager() || cli.reads_argument();
+            Ok(TypedInput::Command { text: line.to_owned(), is_interactive })
         }
+        // A script ignores `exit` and `echo`, but redis-cli has such commands too.
+        Step::Command(Command::NoOp) if !starts_like_step(line) => Ok(TypedInput::command(line)),
         Step::Wait(range) if range.low == range.high && range.high <= WAIT_MAX => {
             Ok(TypedInput::Wait { duration_us: range.high.as_micros() })
         }
         // The page adds every step with `after`.
         _ if parse(&format!("after 1s {line}"), context).is_some() => {
-            Ok(TypedInput::Step { has_output: matches!(step, Step::Command(_)) })
+            let has_output = matches!(step, Step::Command(_));
+            Ok(TypedInput::Step { text: line.to_owned(), has_output })
         }
         _ => {
             let hint = format!(
@@ -60,8 +84,7 @@ pub(super) fn interpret(text: &str, line: &str) -> Result<TypedInput, PageErrors
 }
 
 fn parse(line: &str, context: Context<'_>) -> Option<Step> {
-    let line = step::normalise_with_names(Line::detached(line), context.roster).ok()?;
-    match step::parse(&line, context).ok()? {
+    match step::parse(&Line::detached(line), context).ok()? {
         Entry::Step { step, .. } => Some(step),
         Entry::Input(_) => None,
     }

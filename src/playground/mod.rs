@@ -13,6 +13,7 @@ mod input;
 mod integer;
 pub(crate) mod limits;
 mod messages;
+mod new_node;
 mod run;
 mod step_list;
 mod tour;
@@ -35,6 +36,7 @@ use sim_scenario::plan::{Check, Lesson, Plan};
 use sim_scenario::{for_sharing, load};
 
 const SANDBOX: &str = include_str!("../../teaching/sandbox.toml");
+const EMPTY_SANDBOX: &str = include_str!("../../teaching/empty-sandbox.toml");
 
 #[derive(Debug, Deserialize)]
 #[serde(tag = "ask", rename_all = "kebab-case", deny_unknown_fields)]
@@ -52,13 +54,18 @@ enum PageRequest {
     Messages { text: String, at: JsInteger, node: Option<u32> },
     /// Returns the messages that led to the `effect` of a caption, whose step ends at `at`.
     Causes { text: String, at: JsInteger, effect: usize },
-    /// Returns the scenario of the sandbox.
-    Sandbox,
+    /// Returns the scenario of the sandbox. The servers of an empty one do not form a cluster yet.
+    Sandbox {
+        #[serde(default)]
+        empty: bool,
+    },
     /// Runs a scenario of the guided tour, optionally with another node timeout in milliseconds.
     Tour { scenario: tour::TourScenario, timeout: Option<u16> },
     /// Adds a step to the scenario. `at` is the time of the step and `lasts` is the current length
     /// of the script, both in microseconds.
     Act { text: String, at: JsInteger, step: String, lasts: JsInteger },
+    /// Removes the steps that `act` has added for a time later than `at`.
+    Discard { text: String, at: JsInteger },
     /// Classifies a line that was typed into the command box.
     Interpret { text: String, line: String },
     /// Extends the final `wait` of the scenario.
@@ -147,10 +154,15 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         PageRequest::Causes { text, at, effect } => {
             to_json(&messages::causes::chain(&text, Time(at.0), effect)?)
         }
-        PageRequest::Sandbox => to_json(&json!({ "text": SANDBOX })),
+        PageRequest::Sandbox { empty } => {
+            to_json(&json!({ "text": if empty { EMPTY_SANDBOX } else { SANDBOX } }))
+        }
         PageRequest::Tour { scenario, timeout } => to_json(&tour::run(scenario, timeout)?),
         PageRequest::Act { text, at, step, lasts: duration } => {
             to_json(&json!({ "text": edit::insert_step(&text, at.0, &step, duration.0)? }))
+        }
+        PageRequest::Discard { text, at } => {
+            to_json(&json!({ "text": edit::discard_later_steps(&text, at.0)? }))
         }
         PageRequest::Interpret { text, line } => to_json(&input::interpret(&text, &line)?),
         PageRequest::GoOn { text } => to_json(&json!({ "text": edit::extend_script(&text)? })),

@@ -8,6 +8,7 @@ use crate::playground::error::PageError;
 use crate::playground::{PageErrors, load_to_run, to_json};
 use sim_runner::Silence;
 use sim_scenario::plan::Plan;
+use sim_scenario::step::quote_word;
 
 /// The result of running a scenario. Times are in microseconds since the start of the run.
 #[derive(Serialize)]
@@ -22,6 +23,8 @@ struct RunReply<'a> {
     commands: &'a [CliRun],
     script: Vec<ScriptRow>,
     settings: SliderValues,
+    /// The options with which the page's controls run redis-cli, each followed by a space.
+    cli_options: String,
 }
 
 /// The current values of the controls in the settings panel.
@@ -68,5 +71,14 @@ pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, PageErrors> {
         commands: played.commands(),
         script: played.script(),
         settings: SliderValues::of(&plan),
+        cli_options: cli_options(&plan),
     }))
+}
+
+fn cli_options(plan: &Plan) -> String {
+    let password = plan.nodes.first().and_then(|node| node.config.get("requirepass"));
+    match password.filter(|password| !password.is_empty()) {
+        Some(password) => format!("--no-auth-warning -a {} ", quote_word(&password)),
+        None => String::new(),
+    }
 }

@@ -40,6 +40,23 @@ impl StepList<'_> {
         }
     }
 
+    pub(super) fn remove(&mut self, index: usize) {
+        match self {
+            StepList::Array(array) => {
+                array.remove(index);
+            }
+            StepList::Lines(string) => {
+                let mut text = text_of(string);
+                let span = step_lines::split(&text)[index].span.clone();
+                let start = text[..span.start].rfind('\n').map_or(0, |newline| newline + 1);
+                let end =
+                    text[span.end..].find('\n').map_or(text.len(), |rest| span.end + rest + 1);
+                text.replace_range(start..end, "");
+                replace_value(string, multiline_string(&text));
+            }
+        }
+    }
+
     pub(super) fn replace(&mut self, index: usize, step: &str) {
         match self {
             StepList::Array(array) => {

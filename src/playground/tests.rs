@@ -58,6 +58,38 @@ fn steps_alone_gain_their_settings_when_edited() {
 }
 
 #[test]
+fn new_server_is_declared_and_leaves_the_past_unchanged() {
+    let events_before_start = |text: &str| {
+        let reply = ask(&json!({ "ask": "run", "name": "a", "text": text }));
+        let events = reply["page"]["events"].as_array().unwrap().iter();
+        let past = events.filter(|event| event["at"].as_u64() < Some(20_000_000));
+        // The events of a partition and of the service list every node.
+        Vec::from_iter(past.map(|event| json!([event["at"], event["is"], event["node"]])))
+    };
+    let killed = text(&act(TEXT, 1_000_000, "kill 7000", 60_000_000));
+    let before = text(&act(&killed, 9_000_000, "partition 7001 | rest", 61_000_000));
+
+    for step in ["start 7006", "redis-server ./7006/redis.conf", "vi 7006/redis.conf"] {
+        let after = text(&act(&before, 20_000_000, step, 69_000_000));
+        assert!(after.ends_with("[[node]]\nport = 7006\n"), "{after}");
+        assert_eq!(events_before_start(&after), events_before_start(&before));
+
+        let again = text(&act(&after, 30_000_000, "vi 7006/redis.conf", 80_000_000));
+        assert_eq!(again.matches("[[node]]").count(), 1);
+    }
+}
+
+#[test]
+fn later_actions_can_be_discarded() {
+    let on_lines = "[cluster]\nmasters = 3\n[script]\nsteps = '''\nwait 1m..2m\nwait 9m\n'''\n";
+    for original in [&TEXT.replace("wait 1m", "wait 9m"), on_lines] {
+        let early = text(&act(original, 1_000_000, "kill 7000", 540_000_000));
+        let late = text(&act(&early, 9_000_000, "redis-cli -p 7001\n> ping", 540_000_000));
+        assert_eq!(text(&ask(&json!({ "ask": "discard", "text": late, "at": 1_000_000 }))), early);
+    }
+}
+
+#[test]
 fn invalid_action_is_rejected() {
     let mistakes = &act(TEXT, 0, "kill 7009", 60_000_000)["mistakes"];
     assert!(mistakes[0]["message"].as_str().unwrap().contains("7009"), "{mistakes}");
@@ -72,6 +104,21 @@ fn typed_line_is_classified_by_the_step_parser() {
     }
     for line in ["kill 7001", "crash 7001", "cut 7000 -> 7003", "kill 7009", "on all dbsize"] {
         assert_eq!(interpret(line)["is"], "step", "{line}");
+    }
+    for line in ["$ redis-server 7009/redis.conf", "vi 7000/redis.conf", "mkdir 7009"] {
+        assert_eq!(interpret(line)["has_output"], true, "{line}");
+    }
+    for (line, text, is_interactive) in [
+        ("$ redis-cli -c -p 7000", "redis-cli -c -p 7000", true),
+        ("redis-cli --cluster fix 127.0.0.1:7000", "redis-cli --cluster fix 127.0.0.1:7000", true),
+        ("redis-cli -p 7000 ping", "redis-cli -p 7000 ping", false),
+        ("127.0.0.1:7000> get b", "get b", false),
+        ("> 10", "10", false),
+        ("exit", "exit", false),
+        ("echo hi", "echo hi", false),
+    ] {
+        let expected = json!({ "is": "command", "text": text, "is_interactive": is_interactive });
+        assert_eq!(interpret(line), expected);
     }
     assert_eq!(interpret("wait 2.5s")["duration_us"], 2_500_000);
     for line in ["wait until cluster is ok", "wait 1h"] {

@@ -10,6 +10,8 @@ const ACTIONS = {
   "Cut off": ({ name }) => `partition ${name} | rest`,
   "Slow down": ({ name, others }) => `delay ${name} -> ${others.join(" ")} 200ms`,
 };
+// The opposite of Slow down, which replaces it.
+const SPEED_UP = ["Speed up", ({ name, slowedTo }) => `delay ${name} -> ${slowedTo.join(" ")} 0ms`];
 // The menu actions for a node that is paused or down.
 const ACTIONS_WHEN_DOWN = {
   "paused": { "Resume": ({ name }) => `resume ${name}`, "Kill": ACTIONS.Kill },
@@ -55,6 +57,7 @@ function drawActions() {
 function actionsFor(node) {
   const { name, up, how, others } = node;
   const actions = Object.entries(up ? ACTIONS : (ACTIONS_WHEN_DOWN[how] ?? ACTIONS_WHEN_DOWN.otherwise));
+  if (node.slowedTo.length) actions.splice(up ? -1 : actions.length, 1, SPEED_UP);
   const steps = actions.map(([text, step]) => [text, step(node)]).filter(([, step]) => isAllowed(step));
   if (canHeal()) steps.push(["Heal network", "heal"]);
   const entries = steps.map(([text, step]) => ({ text, title: step, act: () => act(step) }));
@@ -65,8 +68,42 @@ function actionsFor(node) {
   if (!$("terminal").hidden) {
     entries.push({ text: "Send a command", title: `Send a command to ${name}`, act: () => offerCommands(name) });
   }
+  if (!isFreePlay()) return entries;
+
+  const offered = operations.operationsFor(node, clusterState());
+  const open = (choice) => openOperation(...offered.get(choice));
+  if (offered.size) entries.push({ text: "Cluster…", title: "Change the cluster with redis-cli", choices: [...offered.keys()], act: open });
   return entries;
 }
+
+// The exports of operations.js, and its dialog. They are loaded with the library.
+let operations = null;
+let operationDialog = null;
+
+// Returns the nodes in cluster mode at the current time.
+function clusterState() {
+  const addresses = new Map(runResult.page.nodes.map(({ name, address }) => [name, address]));
+  const nodes = viewer.nodeStates().map((node) => ({ ...node, address: addresses.get(node.name) }));
+  return { nodes, cliOptions: runResult.cli_options };
+}
+
+const openOperation = (operation, values) => operationDialog.open(operation, clusterState(), values);
+
+// Returns the buttons of the operations. `drawOperations` shows those that apply.
+function operationButtons() {
+  const { CREATE, ADD, MOVE, REMOVE } = operations;
+  return [CREATE, ADD, MOVE, REMOVE].map((operation) => {
+    const kind = operation === CREATE ? "operation create primary" : "operation";
+    return button(operation.title, () => openOperation(operation), { class: kind });
+  });
+}
+
+function drawOperations() {
+  const buttons = $("task-actions").querySelectorAll(".operation");
+  const exists = buttons.length > 0 && operations.hasCluster(clusterState());
+  for (const one of buttons) one.hidden = one.matches(".create") === exists;
+}
+addEventListener("moment", drawOperations);
 
 const linkStep = (node, other, isCut) => `${isCut ? "heal" : "cut"} ${node} <-> ${other}`;
 
@@ -103,7 +140,7 @@ async function change(request, findError = () => null, action = currentAction) {
   if (session !== edited) return refuseChange([{ message: "another scenario has been opened" }]);
   // The user has typed in the meantime.
   if (TEXT.value !== original) return change(request, findError, action);
-  const error = reply.mistakes?.[0] ?? findError(reply);
+  const error = reply.mistakes?.[0] ?? findError(reply, text);
   if (error) return refuseChange([error]);
 
   notice();
@@ -144,8 +181,13 @@ function enqueue(perform, action = {}) {
 }
 
 // Returns the reason why a step that is due at `due` has no effect in the run `reply`, or null.
-function findStepError({ ending, ended, failure }, due) {
+function findStepError({ ending, ended, failure }, due, text) {
   const isNewlyImpossible = ending === "impossible" && (runResult.ending !== "impossible" || ended < runResult.ended);
+  if (isNewlyImpossible && ended > due) {
+    const later = text.slice(failure.from, failure.to).replace(/^"(.*)"$/, "$1");
+    const message = `it would make the later step \`${later}\` impossible`;
+    return { message, label: failure.label, isDiscardable: later.startsWith("after ") };
+  }
   if (isNewlyImpossible) return { message: failure.message, label: failure.label };
   if (ending === "done" || ended > Math.min(due, runResult.ended)) return null;
   return { message: endOfRunText(failure), hint: "go back to an earlier moment, or edit the scenario under Tools" };
@@ -155,7 +197,14 @@ const endOfRunText = (failure) => `the run ends here${failure ? ` (${failure.mes
 
 // Adds a step at the current time. The step is refused if it is invalid, such as killing a dead
 // node.
-const act = async (step) => takeLessonStep(step) || enqueue(() => actNow(step));
+async function act(step) {
+  interruptFastForward();
+  return takeLessonStep(step) || enqueue(() => actNow(step));
+}
+
+// Removes the user's later steps, and adds one at the current time.
+const actInstead = (step) =>
+  enqueue(async () => (await change({ ask: "discard", at: Math.max(0, now - runResult.began) })) && actNow(step));
 
 async function actNow(step) {
   const wasPlaying = isPlaying();
@@ -165,8 +214,10 @@ async function actNow(step) {
   const lasts = Math.max(0, runResult.ended - runResult.began);
   const at = Math.max(0, now - runResult.began);
   const due = runResult.began + Math.max(1, Math.ceil(at / 1000)) * 1000;
-  const isDone = await change({ ask: "act", at, step, lasts }, (reply) => findStepError(reply, due));
+  let error = null;
+  const isDone = await change({ ask: "act", at, step, lasts }, (reply, text) => (error = findStepError(reply, due, text)));
   if (isDone) seek(due);
+  if (error?.isDiscardable) $("notice").firstElementChild.append(" ", button("Discard the later steps", () => actInstead(step)));
   if (wasPlaying) startTime();
   return isDone;
 }

@@ -38,7 +38,7 @@ function showRun(text, reply) {
   }
   showErrors(reply.mistakes ?? (reply.failure ? [reply.failure] : []));
   document.body.classList.toggle("wrong", Boolean(reply.mistakes));
-  if (openedHash === SANDBOX && !reply.mistakes && !reply.failure) drawSandboxTask(reply);
+  if (isSandbox() && !reply.mistakes && !reply.failure) drawSandboxTask(reply);
   else if (!lesson && !challenge) drawScenarioTask(reply);
   if (reply.mistakes) return false;
   runResult = reply;
@@ -82,12 +82,14 @@ function drawScenarioTask(reply) {
     body: [paragraph(advice), problem ? paragraph(problem, { class: "verdict bad" }) : "", scriptPanel?.root ?? ""],
     actions: [
       button("Edit the scenario", () => showTool("script")),
-      openedHash === SANDBOX ? button("Start over", reopenPlayground) : button("Settings", () => showTool("settings")),
+      isSandbox() ? button("Start over", reopenPlayground) : button("Settings", () => showTool("settings")),
     ],
   });
 }
 
 const SANDBOX = "#sandbox";
+const EMPTY_SANDBOX = "#sandbox=empty";
+const isSandbox = () => openedHash === SANDBOX || openedHash === EMPTY_SANDBOX;
 // At this speed, the sandbox's messages are slow enough to be drawn to scale.
 const SANDBOX_SPEED = 0.5;
 
@@ -96,11 +98,16 @@ function drawSandboxTask({ page }) {
     kicker: "Sandbox",
     title: page.title || "Untitled",
     body: [
+      openedHash === EMPTY_SANDBOX ? paragraph("Try `set key value` before and after you create the cluster. Use the buttons, or type `redis-cli --cluster help`.") : "",
       paragraph("Click a node to kill it, or drag between two nodes to cut their link."),
       paragraph("Each dart is a message, and one with `?` carries a suspicion. Stop the clock and click a dart to read it."),
       paragraph("A node's sheet lists its last messages too.", { class: "aside" }),
     ],
-    actions: [button("Start over", reopenPlayground), button("Settings", () => showTool("settings"))],
+    actions: [
+      ...operationButtons(),
+      button("Start over", reopenPlayground),
+      button("Settings", () => showTool("settings"), { class: "optional" }),
+    ],
   });
 }
 
@@ -203,6 +210,10 @@ $("computing").addEventListener("click", () => ENGINE.cancel());
 
 async function loadPlayground() {
   ({ ScriptPanel } = await import("#web/playground/script-panel.js"));
+  terminalState = await import("#web/playground/terminal-state.js");
+  operations = await import("#web/playground/operations.js");
+  const { OperationDialog } = await import("#web/playground/operation-dialog.js");
+  operationDialog = new OperationDialog(runCommands);
   const { MessageFeed } = await import("#web/playground/message-feed.js");
   messageFeed = new MessageFeed(ENGINE, failures, () => viewer.redraw());
   const replies = await Promise.all(["viewer", "library", "challenges"].map((ask) => askEngine({ ask })));
@@ -225,9 +236,14 @@ async function loadPlayground() {
 // link is invalid.
 const OPENERS = new Map(
   Object.entries({
-    async sandbox() {
+    async sandbox(start) {
+      if (start && start !== "empty") return rejectLink(`There is no sandbox ${start}.`);
       setSpeed(SANDBOX_SPEED);
-      await begin((await askEngine({ ask: "sandbox" })).text);
+      await begin((await askEngine({ ask: "sandbox", empty: Boolean(start) })).text);
+      // The script of the empty sandbox starts its servers.
+      if (!start) return;
+      seek(1e6);
+      showTerminal(!isCompact());
     },
     async lesson(number, stored) {
       if (!/^\d+$/.test(number) || !LIBRARY.lessons[number - 1]) {
@@ -291,21 +307,22 @@ async function openWanted(isRestart) {
   }
   if (id !== session?.id) await openContent(id);
 
-  // The user may have moved on while the content was loading.
-  if (location.hash !== hash || history.state?.session !== entry) return;
+  // The user may have moved on while the content was loading. The fragment of a known entry follows its text.
+  if (history.state?.session !== entry || (!entry && location.hash !== hash)) return;
   history.replaceState({ session: session.id }, "");
   publishSession();
   if (hasEdits && $("notice").hidden) {
     if (isRestart) notice("Started over. ", button("Restore my changes", () => enqueue(undo)));
     else if (!entry && hash === id && !session.isDraft) notice("Your changes are kept. ", button("Start afresh", reopenPlayground));
   }
-  const isLive = openedHash === SANDBOX && TEXT.value === runText;
+  const isLive = isSandbox() && TEXT.value === runText;
   if (isLive && !matchMedia("(prefers-reduced-motion: reduce)").matches) startTime();
 }
 
 // Leaves the open session, which keeps its state.
 function closeContent() {
   stopTime();
+  $("operation").close();
   saveSessions();
   session = null;
   TEXT.readOnly = true;
@@ -316,7 +333,7 @@ function closeContent() {
   notice();
   failures.clear();
   // Lessons are timed for real time.
-  if (openedHash === SANDBOX) setSpeed(1);
+  if (isSandbox()) setSpeed(1);
   openedHash = null;
 }
 
@@ -392,4 +409,5 @@ const reopenPlayground = () => showPlayground({ isRestart: true });
 function hidePlayground() {
   stopTime();
   $("picker").close();
+  $("operation").close();
 }

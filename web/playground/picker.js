@@ -17,6 +17,11 @@ import { element, find, part, setText } from "#web/viewer/dom.js";
  * @typedef {{ title: string, isNumbered?: boolean, entries: Entry[] }} Group
  */
 
+const SANDBOXES = [
+  { hash: "#sandbox", title: "Sandbox" },
+  { hash: "#sandbox=empty", title: "Three fresh servers: create a cluster" },
+];
+
 /** The headings of the scenarios' directories, in the order of the groups. */
 const DIRECTORIES = new Map([
   ["", "Examples"],
@@ -55,7 +60,7 @@ function groupsOf({ lessons, challenges, scenarios }) {
     name,
   }));
   return [
-    { title: "Free play", entries: [{ hash: "#sandbox", title: "Sandbox" }] },
+    { title: "Free play", entries: SANDBOXES },
     { title: "Lessons", isNumbered: true, entries: lessonEntries },
     { title: "Challenges", isNumbered: true, entries: challengeEntries },
     ...scenarioGroups(scenarios),

@@ -56,7 +56,7 @@ export class Session {
 
   /** True if the address must contain the text. That of a task does not, because it would give away the solution. */
   get isAddressedByText() {
-    return this.isDraft || (this.isEdited && /^#(sandbox$|scenario=)/.test(this.id));
+    return this.isDraft || (this.isEdited && /^#(sandbox\b|scenario=)/.test(this.id));
   }
 
   get canUndo() {

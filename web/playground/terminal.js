@@ -7,6 +7,12 @@ const SECONDS = 1;
 // On a slow network, the clock also waits for a reply that takes up to this many times the latency.
 // One command needs four trips, and `redis-cli --cluster check` needs several for each node.
 const REPLY_TRIPS_MAX = 100;
+// While the clock runs, a `--cluster` command that takes longer than this many seconds is played quickly.
+const WATCHED_SECONDS_MAX = 5;
+// A reshard prints two lines for each slot, so only this many are drawn at each end of an output.
+const EDGE_LINES = 100;
+// The exports of terminal-state.js, which is loaded with the library.
+let terminalState = null;
 // The command history for the arrow keys, and the current position in it.
 const COMMAND_HISTORY = [];
 let historyIndex = 0;
@@ -27,8 +33,10 @@ const elided = (text, kind = "") => element("span", { class: `elided ${kind}` },
 
 // The parts of a line of CLUSTER NODES that are shortened or highlighted. At full length, the line
 // would wrap three times and bury its flags.
+const NODE_ID = /\b[0-9a-f]{40}\b/;
+const shortId = (id) => element("span", { "title": id, "data-id": id }, id.slice(0, 4), elided(id.slice(4)));
 const OUTPUT_STYLES = [
-  [/\b[0-9a-f]{40}\b/, (id) => element("span", { title: id }, id.slice(0, 4), elided(id.slice(4)))],
+  [NODE_ID, shortId],
   [/(?<= )\d{13}(?= )/, (timestamp) => elided(timestamp)],
   [/\b127\.0\.0\.1(?=:\d+@)|(?<=:\d+)@\d+/, (hostOrBusPort) => elided(hostOrBusPort, "silently")],
   [/(?<=,)fail\?(?=[ ,])/, (flag) => element("span", { class: "flag pfail" }, flag)],
@@ -38,8 +46,12 @@ const OUTPUT_PARTS = new RegExp(OUTPUT_STYLES.map(([{ source }]) => `(${source})
 
 const NODE_LINE = /^[0-9a-f]{40} \S*:\d+@/;
 
+const withShortIds = (line) =>
+  line.split(new RegExp(`(${NODE_ID.source})`)).map((part, index) => (index % 2 ? shortId(part) : part));
+
 function printedLine(line) {
-  if (!NODE_LINE.test(line)) return element("div", line.startsWith("(error)") ? { class: "error" } : {}, `${line}\n`);
+  const isError = /^(\(error\)|\[ERR\])/.test(line);
+  if (!NODE_LINE.test(line)) return element("div", isError ? { class: "error" } : {}, ...withShortIds(line), "\n");
   // `split` yields plain text, followed by one group for each style, and so on.
   const parts = line.split(OUTPUT_PARTS).map((part, index) => {
     const style = OUTPUT_STYLES[(index % (OUTPUT_STYLES.length + 1)) - 1];
@@ -48,21 +60,40 @@ function printedLine(line) {
   return element("div", {}, ...parts, "\n");
 }
 
-const isFinished = ({ until }) => until !== null && until <= now;
-const sentCommands = () => runResult.commands.filter(({ at }) => at <= now);
-const hasPendingCommand = () => !sentCommands().every(isFinished);
+const terminalEntries = () => terminalState.entriesAt(runResult.commands, now);
+const hasPendingCommand = () => terminalEntries().some(({ isPending }) => isPending);
+// Returns the redis-cli that has the terminal's input, or null.
+const openCli = () => terminalState.readerAt(runResult.commands, now);
+// Returns the prompt at which it waits, or null.
+const openPrompt = () => openCli() && terminalState.promptAt(openCli(), now);
+// A lesson or a challenge compares each command with its own steps, so it has no open redis-cli.
+const isFreePlay = () => restrictions === null && !lesson;
 
-// Returns the name and condition of the node that a command was sent to, if it is not running now.
-function stoppedReceiver(command) {
-  const request = runResult.page.requests.find(({ at }) => at === command.at);
+// Returns the name and condition of the node that an entry was sent to, if it is not running now.
+function stoppedReceiver(entry) {
+  const request = runResult.page.requests.find(({ at }) => at === entry.at);
   return request ? viewer.stoppedNode(request.node) : null;
 }
 
-function outputOf(command) {
-  if (isFinished(command)) return command.printed.trimEnd();
-  const stopped = stoppedReceiver(command);
+// Returns the reason why an entry has no further output yet, or "".
+function waitingRemark(entry) {
+  if (!entry.isPending) return "";
+  const stopped = stoppedReceiver(entry);
   if (stopped) return `(no reply yet: ${stopped.name} is ${stopped.label})`;
+  if (entry.command.is_cluster_manager) return isPlaying() ? "" : "(not finished: the clock is stopped)";
   return isPlaying() ? "(no reply yet)" : "(no reply yet: the clock is stopped)";
+}
+
+const remarkLine = (text) => element("div", { class: "remark" }, `${text}\n`);
+
+function drawnEntry({ command, typed, output }, remark) {
+  const texts = output ? output.trimEnd().split("\n") : [];
+  const omitted = texts.length > 2 * EDGE_LINES + 1 ? texts.splice(EDGE_LINES, texts.length - 2 * EDGE_LINES) : [];
+  const lines = texts.map(printedLine);
+  if (omitted.length) lines.splice(EDGE_LINES, 0, remarkLine(`… ${omitted.length} lines omitted`));
+  if (remark) lines.push(remarkLine(remark));
+  const attributes = command.is_cluster_manager ? { class: "report" } : {};
+  return element("div", attributes, element("b", {}, ...withShortIds(typed)), element("pre", {}, ...lines));
 }
 
 // Opens or closes the output. It is never shown while it is empty.
@@ -73,36 +104,84 @@ function showTerminal(isOpen) {
   scrollTerminal();
 }
 
-// Scrolls to the last command. Long output is shown from its start, or down to a failure flag.
+// Scrolls to the last command. Long output is shown from its start, or down to a failure flag. That of `--cluster`
+// is shown to its end, which has the result.
 function scrollTerminal() {
   const last = $("printed").lastElementChild;
   if (!last) return;
-  const line = last.querySelector(".flag")?.parentElement;
+  const line = last.matches(".report") ? last : last.querySelector(".flag")?.parentElement;
   const flagAtBottom = line ? line.offsetTop + line.offsetHeight + 4 - $("printed").clientHeight : 0;
   $("printed").scrollTop = Math.max(last.offsetTop - 4, flagAtBottom);
 }
 new ResizeObserver(scrollTerminal).observe($("printed"));
 
-// A cache key for the displayed output, used to skip redundant redraws.
-let printedKey = "";
+// The displayed entries, which are kept for as long as they do not change.
+let drawnEntries = [];
 
 function drawTerminal() {
-  const sent = sentCommands();
-  const key = JSON.stringify(sent.map((command) => [command.line, outputOf(command)]));
-  if (key === printedKey) return;
-  printedKey = key;
-  const entries = sent.map((command) => {
-    const lines = outputOf(command).split("\n").map(printedLine);
-    return element("div", {}, element("b", {}, `$ ${command.line}`), element("pre", {}, ...lines));
+  drawPrompt();
+  const previous = drawnEntries;
+  drawnEntries = terminalEntries().map((entry, index) => {
+    const { typed, output } = entry;
+    const [known, remark] = [previous[index], waitingRemark(entry)];
+    const isSame = known?.typed === typed && known.remark === remark && known.output === output;
+    return isSame ? known : { typed, output, remark, root: drawnEntry(entry, remark) };
   });
-  $("printed").replaceChildren(...entries);
-  $("toggle-output").hidden = !entries.length;
+  if (drawnEntries.length === previous.length && drawnEntries.every((entry, index) => entry === previous[index])) return;
+
+  $("printed").replaceChildren(...drawnEntries.map(({ root }) => root));
+  $("toggle-output").hidden = !drawnEntries.length;
   scrollTerminal();
+}
+
+// Shows the prompt of the open redis-cli in place of the node that commands are sent to.
+function drawPrompt() {
+  const prompt = openPrompt() ?? "";
+  $("interrupt").hidden = !openCli();
+  if ($("question").textContent === prompt) return;
+
+  $("question").textContent = prompt;
+  $("question").hidden = !prompt;
+  $("port").hidden = Boolean(prompt);
+  $("command").placeholder = asksForId() ? "Click a node, or type its ID" : prompt ? "Input for redis-cli" : "Command or step";
+  drawCommands();
+}
+
+const asksForId = () => /node ID\? $|^Source node #/.test(openPrompt() ?? "");
+
+// Returns the menu for the prompt of a `--cluster` command as [label, answer] pairs, or null without such a prompt.
+function offeredAnswers() {
+  const prompt = openPrompt();
+  if (!prompt || !openCli().is_cluster_manager) return null;
+  if (prompt.startsWith("How many slots")) return ["10", "1000", "4096"].map((count) => [count, count]);
+  if (!asksForId()) return ["yes", "no"].map((word) => [word, word]);
+
+  const masters = viewer.nodeStates().filter(({ master, membership }) => master === null && membership !== "outside");
+  const words = prompt.startsWith("Source node") ? ["all", "done"] : [];
+  return [...masters.map(({ name, id }) => [`ID of ${name}`, id]), ...words.map((word) => [word, word])];
 }
 
 function drawCommands() {
   const commands = restrictions?.commands?.($("port").value) ?? COMMON_COMMANDS;
-  $("command-list").replaceChildren(...commands.map((command) => button(command, () => submitCommand(command))));
+  const entries = offeredAnswers() ?? commands.map((command) => [command, command]);
+  $("command-list").replaceChildren(...entries.map(([label, line]) => button(label, () => submitCommand(line))));
+}
+
+// Types a node's ID at the caret of the input field.
+function insertId(id) {
+  const field = $("command");
+  // An answer consists of one ID, so a second click corrects the first.
+  if (asksForId()) field.value = "";
+  field.setRangeText(id, field.selectionStart, field.selectionEnd, "end");
+  field.focus();
+}
+
+// Inserts the ID of a clicked node if the terminal is waiting for one. Returns true if it did.
+function offerId(name) {
+  const isExpected = asksForId() || /(del-node \S+|--cluster-(from|to|master-id)|\b(forget|replicate|replicas)) $/i.test($("command").value);
+  const { id } = viewer.nodeStates().find((node) => node.name === name);
+  if (isExpected && id) insertId(id);
+  return isExpected && Boolean(id);
 }
 
 function showCommands(isOpen) {
@@ -115,6 +194,8 @@ function showCommands(isOpen) {
 function offerCommands(name) {
   showTool(null);
   choose(name);
+  // The menu's commands would otherwise go to the open session's node.
+  if (openCli() && !openCli().is_cluster_manager) interruptCli().then(() => showCommands(true));
   showCommands(true);
   $("command-list").firstElementChild?.focus();
 }
@@ -126,34 +207,64 @@ const ONE_COMMAND = /(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|[^;])+/g;
 // as is, and anything else is sent to the selected node. Commands separated by `;` share one
 // connection.
 function typedStep(text, node, isFollowing = false) {
-  if (/^redis-cli .*(-p |--cluster )/.test(text)) return text;
-  text = text.replace(/^redis-cli +/, "");
+  if (/^redis-(cli .*(-p |-u |--cluster )|trib)/.test(text)) return text;
+  text = text.replace(/^redis-cli( +|$)/, "");
   const address = node.includes(":") ? `-h ${node.replace(/:\d+$/, "")} ` : "";
   const program = `redis-cli ${isFollowing ? "-c " : ""}${address}-p ${PORT.exec(node)[0]}`;
   const commands = (text.match(ONE_COMMAND) ?? [text]).map((command) => command.trim());
-  if (commands.length === 1) return `${program} ${commands[0]}`;
+  if (commands.length === 1) return `${program} ${commands[0]}`.trimEnd();
   return [program, ...commands.map((command) => `> ${command}`)].join("\n");
 }
 
 // Advances the clock to the replies that only the network delays, among the commands since a time.
 function awaitReplies(sentAt) {
   const deadline = sentAt + REPLY_TRIPS_MAX * runResult.settings.latency;
-  for (const command of runResult.commands) {
-    const isPending = sentAt <= command.at && command.at <= now && !isFinished(command);
-    if (isPending && (command.until ?? Infinity) <= deadline && !stoppedReceiver(command)) seek(command.until);
+  for (const entry of terminalEntries()) {
+    const end = entry.isPending && entry.at >= sentAt ? terminalState.nextPause(entry.command, now) : null;
+    if (end !== null && end > now && end <= deadline && !stoppedReceiver(entry)) seek(end);
   }
 }
 
-// Adds a command step and lets its time pass. The caller must hold the action queue.
-async function sendNow(step) {
-  if (!(await actNow(step))) return false;
-  showTerminal(true);
-  if (isPlaying()) return true;
+// Lets the time of a command pass. A running clock is left alone, unless the command is long or `mustFinish` is true.
+async function awaitCommand(mustFinish) {
+  const [sentAt, wasPlaying, cli] = [now, isPlaying(), openCli()];
+  const end = (cli?.is_cluster_manager && terminalEntries().at(-1).command === cli && terminalState.nextPause(cli, now)) || now;
+  if (wasPlaying && !mustFinish && end - now <= WATCHED_SECONDS_MAX * 1e6) return;
 
-  const sentAt = now;
+  const isInterrupted = end - now > SECONDS * 1e6 && !(await playUntil(end));
+  if (isInterrupted) return;
+  stopTime();
   await skipNow(SECONDS);
   awaitReplies(sentAt);
+  if (wasPlaying) startTime();
+}
+
+// Adds a command step and lets its time pass. The caller must hold the action queue.
+async function sendNow(step, mustFinish = false) {
+  if (!(await actNow(step))) return false;
+  showTerminal(true);
+  await awaitCommand(mustFinish);
   return true;
+}
+
+// Runs the commands of an operation, each once the one before it has succeeded.
+const runCommands = (lines) =>
+  enqueue(async () => {
+    for (const [index, line] of lines.entries()) {
+      const isLast = index === lines.length - 1;
+      if (!(await sendNow(line.startsWith("redis-cli") ? `interactive: ${line}` : line, !isLast)) || isLast) return;
+
+      const command = runResult.commands.findLast(({ at }) => at <= now);
+      if (command.has_failed || !terminalState.hasExited(command, now)) {
+        const reason = command.has_failed ? "has failed" : "has not finished";
+        return notice(...prose(`The first command ${reason}, so \`${lines[index + 1]}\` was not run.`));
+      }
+    }
+  });
+
+function interruptCli() {
+  interruptFastForward();
+  return enqueue(() => openCli() && sendNow("> ^C"));
 }
 
 // Executes a line that the engine recognises as a step, and calls `sendCommand` for any other line.
@@ -161,28 +272,50 @@ async function sendNow(step) {
 async function executeLine(line, sendCommand) {
   const input = await ENGINE.ask({ ask: "interpret", text: TEXT.value, line });
   if (input.mistakes) return refuseChange(input.mistakes);
-  if (input.is === "command") return sendCommand();
-  if (input.is === "step") return takeLessonStep(line) || (input.has_output ? sendNow(line) : actNow(line));
+  if (input.is === "command") return sendCommand(input);
+  if (input.is === "step") return takeLessonStep(input.text) || (input.has_output ? sendNow(input.text) : actNow(input.text));
 
   notice();
   await skipNow(input.duration_us / 1e6);
   return true;
 }
 
-// Executes a step, or sends a command to the selected node. Returns true on success.
-async function submitCommand(text) {
+// Types a line into the open redis-cli, or else starts a redis-cli for it. The caller must hold the action queue.
+function sendTyped({ text, is_interactive: isInteractive }) {
+  const cli = openCli();
+  const isProgram = /^redis-(cli|trib)/.test(text);
+  if (cli && !isProgram) {
+    if (openPrompt() !== null) return sendNow(`> ${text}`.trimEnd());
+    if (!cli.is_cluster_manager) return refuseChange([{ message: "redis-cli is waiting for a reply", hint: "let time pass, or press Ctrl-C" }]);
+  }
+
   const step = typedStep(text, $("port").value, $("follow").checked);
+  return takeLessonStep(step) || sendNow(isInteractive && isFreePlay() ? `interactive: ${step}` : step);
+}
+
+// Executes a step, or sends a command to the open redis-cli or the selected node. Returns true on success.
+async function submitCommand(text) {
   if ($("commands").contains(document.activeElement)) $("toggle-commands").focus();
   if (COMMAND_HISTORY.at(-1) !== text) COMMAND_HISTORY.push(text);
   historyIndex = COMMAND_HISTORY.length;
-  return enqueue(() => executeLine(text, () => takeLessonStep(step) || sendNow(step)));
+  return enqueue(() => executeLine(text, sendTyped));
 }
 
 $("prompt").addEventListener("submit", async (event) => {
   event.preventDefault();
   const text = $("command").value.trim();
   if (!text) return skip(SECONDS);
-  if ((await submitCommand(text)) && $("command").value.trim() === text) $("command").value = "";
+  $("command").value = "";
+  // A refused line can be corrected.
+  if (!(await submitCommand(text))) $("command").value ||= text;
+});
+$("interrupt").addEventListener("click", () => interruptCli().then(() => $("toggle-commands").focus()));
+$("command").addEventListener("keydown", ({ key, ctrlKey, target }) => {
+  if (ctrlKey && key === "c" && target.selectionStart === target.selectionEnd) interruptCli();
+});
+$("printed").addEventListener("click", ({ target }) => {
+  const id = target.closest("[data-id]")?.dataset.id;
+  if (id && getSelection().isCollapsed) insertId(id);
 });
 $("port").addEventListener("change", drawCommands);
 $("toggle-output").addEventListener("click", () => showTerminal(!$("terminal").classList.contains("open")));

@@ -62,7 +62,7 @@ function showResult() {
     toggle: toggleTime,
     chosen: (name) => {
       choose(name);
-      return answerChallengeDraft(name);
+      return offerId(name) || answerChallengeDraft(name);
     },
     // A fast forward passes many windows of messages, and draws none of them.
     messages: (at, chosen) =>
@@ -108,6 +108,11 @@ function stopTime() {
   viewer?.stopPlaying();
   fastForward = null;
   if (wasPlaying) drawMoment();
+}
+
+// Stops a fast forward, which holds the action queue, so that the next action happens at the displayed time.
+function interruptFastForward() {
+  if (fastForward && isFreePlay()) stopTime();
 }
 
 // Extends the script by one minute. Returns false if the run ended with a failure or has a fixed
@@ -190,6 +195,7 @@ $("jumps").append(
   ...Object.entries(JUMPS).map(([key, seconds]) => {
     const text = `+${seconds === 0.5 ? "½" : seconds} s`;
     const jump = element("button", { "type": "button", "title": `Skip ahead ${seconds} s (key ${key})`, "aria-keyshortcuts": key }, text);
+    jump.toggleAttribute("data-repeatable");
     jump.addEventListener("click", () => skip(seconds));
     return jump;
   }),
@@ -200,7 +206,7 @@ function handleKey(event) {
   if (!session || $("playground-screen").hidden || event.defaultPrevented) return;
   if (event.target.matches("select, textarea, input:not([type=checkbox], [type=range])")) return;
   if (event.key !== " " && event.target.matches("#printed, #glossary")) return;
-  if ($("picker").open || event.ctrlKey || event.metaKey || event.altKey) return;
+  if ($("picker").open || $("operation").open || event.ctrlKey || event.metaKey || event.altKey) return;
   if (JUMPS[event.key]) skip(JUMPS[event.key]);
   else if (event.view === window) viewer.handleKey(event);
 }

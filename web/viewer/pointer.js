@@ -4,6 +4,7 @@
  * @typedef {object} Press
  * @property {number} x
  * @property {number} y
+ * @property {EventTarget | null} target
  * @property {number} at In milliseconds since the epoch.
  *
  * @typedef {object} PointerState
@@ -29,9 +30,9 @@ export const isFocusFromPointer = () => state.hasMovedFocus;
  * @param {PointerEvent} event
  * @returns {Press}
  */
-function pressOf({ clientX, clientY, timeStamp }) {
+function pressOf({ clientX, clientY, timeStamp, target }) {
   const { x, y } = frameElement?.getBoundingClientRect() ?? { x: 0, y: 0 };
-  return { x: x + clientX, y: y + clientY, at: performance.timeOrigin + timeStamp };
+  return { x: x + clientX, y: y + clientY, target, at: performance.timeOrigin + timeStamp };
 }
 
 /**
@@ -42,6 +43,13 @@ function followsClick({ x, y, at }, slop) {
   const { accepted } = state;
   return accepted !== null && at - accepted.at < DOUBLE_PRESS_MS && Math.hypot(x - accepted.x, y - accepted.y) <= slop;
 }
+
+/**
+ * Returns true for a control that counts every click, if the previous click was on it too.
+ * @param {EventTarget | null} target
+ */
+const isRepeatable = (target) =>
+  target instanceof Element && target.hasAttribute("data-repeatable") && target === state.accepted?.target;
 
 /**
  * Hides the second half of every double click or double tap from the page. The first half often replaces the control
@@ -58,7 +66,7 @@ export function watchPointer() {
    * series, one click is accepted per interval, so that a step button can still be pressed again and again.
    * @param {MouseEvent} event
    */
-  const isRepeat = ({ detail }) => detail === 2 || (isSoon && detail > (isTouch ? 0 : 2));
+  const isRepeat = ({ detail, target }) => !isRepeatable(target) && (detail === 2 || (isSoon && detail > (isTouch ? 0 : 2)));
 
   /** @param {PointerEvent} event */
   function onPointerDown(event) {

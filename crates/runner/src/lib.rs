@@ -39,8 +39,8 @@ pub use crate::halt::{Halt, RunResult};
 pub use crate::open_run::OpenRun;
 pub use crate::options::{LiveLogs, Options, Pacer, Reseed, Sampler, ScriptStatus};
 pub use crate::record::{
-    Channel, CliStart, Ending, Job, LogLine, PodChange, PodEvent, Record, RecordEvent, Silence,
-    Sink, SinkHooks, StepDuration, StepProgress, Summary, WorkloadOutcome,
+    Channel, CliProgress, CliStart, Ending, Job, LogLine, PodChange, PodEvent, Record, RecordEvent,
+    Silence, Sink, SinkHooks, StepDuration, StepProgress, Summary, WorkloadOutcome,
 };
 pub use crate::session::step::{FinishedStep, RunningStep};
 pub use crate::session::{

@@ -77,6 +77,9 @@ pub trait SinkHooks {
     /// [`RecordEvent::Command`] that shows the command.
     fn cli_started(&mut self, _start: &CliStart) {}
 
+    /// Called when a redis-cli on virtual time makes progress that has no record at that time.
+    fn cli_progress(&mut self, _at: Time, _job: Job, _progress: CliProgress<'_>) {}
+
     /// Called with each reply that a `send`, `expect` or `wait until` step receives from a node.
     /// These replies are not printed, so they have no record.
     fn step_reply(&mut self, _node: &str, _reply: &Reply) {}
@@ -213,6 +216,17 @@ pub struct CliStart {
     pub target: Option<NodeNo>,
     /// The text of the step, if that was delayed with `after`.
     pub delayed_step: Option<String>,
+}
+
+/// An event in the life of a redis-cli process.
+#[derive(Debug, Clone, Copy)]
+pub enum CliProgress<'a> {
+    /// It has printed or echoed the text of the next record, which the transcript may have held back.
+    Printed,
+    /// The interactive redis-cli waits for input, after this prompt.
+    Prompted(&'a str),
+    /// The interactive redis-cli has received this line.
+    Received(&'a str),
 }
 
 /// An event in the replacement of a pod, a restart by the kubelet, or the end of a container's grace

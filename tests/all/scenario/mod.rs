@@ -9,6 +9,7 @@ mod directives;
 mod docker;
 mod errors;
 mod faults;
+mod interactive_cli;
 mod interrupted_cli;
 mod kubelet;
 mod laws;

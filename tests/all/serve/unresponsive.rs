@@ -37,6 +37,10 @@ examples! {
         ["in background: redis-cli -p 7002 ping"],
     Step::Command(Command::RedisCli(RedisCli { mode: CliRunMode::SameSideAsNode(_), .. })) =>
         ["beside 7000: redis-cli -p 7002 ping"],
+    Step::Command(Command::RedisCli(RedisCli { mode: CliRunMode::Interactive, .. })) =>
+        ["after 1s interactive: redis-cli -p 7002"],
+    Step::Command(Command::Input(_)) =>
+        ["after 1ms interactive: redis-cli -p 7002; after 500ms > ping"],
     Step::Command(Command::Version) => ["redis-server --version"],
     Step::Command(Command::Server(_)) => ["kill 7001; redis-server 7001/redis.conf"],
     Step::Command(Command::Cat(_)) => ["cat 7002/nodes.conf"],

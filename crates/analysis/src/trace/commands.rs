@@ -59,6 +59,8 @@ pub(super) struct RunningCli {
     pub(super) first_event: usize,
     /// The same, or in a session, the index of the latest line of input.
     pub(super) event: usize,
+    /// True while an interactive process waits for input, and so sends nothing.
+    pub(super) is_idle: bool,
 }
 
 impl RunningClis {
@@ -78,6 +80,7 @@ impl RunningClis {
             cli: Arc::new(start.cli.clone()),
             first_event: event,
             event,
+            is_idle: false,
         });
     }
 
@@ -94,15 +97,19 @@ impl RunningClis {
         self.end(cli.job)
     }
 
-    /// Returns the process that reads the terminal's input.
-    pub(super) fn foreground_mut(&mut self) -> Option<&mut RunningCli> {
-        self.running.iter_mut().rfind(|cli| !matches!(cli.job, Job::Beside(_)))
+    /// Returns the job that reads the terminal's input.
+    pub(super) fn foreground(&self) -> Option<Job> {
+        self.running.iter().map(|cli| cli.job).rfind(|job| !matches!(job, Job::Beside(_)))
+    }
+
+    pub(super) fn get_mut(&mut self, job: Job) -> Option<&mut RunningCli> {
+        self.running.iter_mut().find(|cli| cli.job == job)
     }
 
     /// Returns the event of the command behind `kind`. It prefers a command that is addressed to
     /// the node, then one that can reach any node, and then the latest.
     pub(super) fn find_cause_of(&self, kind: &EventKind) -> Option<usize> {
-        let candidates = self.running.iter().filter(|cli| cli.can_cause(kind));
+        let candidates = self.running.iter().filter(|cli| !cli.is_idle && cli.can_cause(kind));
         let best = candidates.max_by_key(|cli| {
             (cli.target == kind.node(), cli.target.is_none(), cli.is_named("debug"))
         })?;

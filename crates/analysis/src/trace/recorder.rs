@@ -22,7 +22,8 @@ use sim_engine::{
 };
 use sim_node::{Exit, FailEvidence, LinkId, Notice, PromotionBasis};
 use sim_runner::{
-    CliStart, FailedStep, PodChange, Record, RecordEvent, Sink, SinkHooks, StepProgress,
+    CliProgress, CliStart, FailedStep, Job, PodChange, Record, RecordEvent, Sink, SinkHooks,
+    StepProgress,
 };
 use sim_scenario::plan::{Plan, PlannedStep};
 
@@ -167,7 +168,9 @@ impl Recorder {
                 input.pod_event = Some((event.node, event.change));
                 self.record_input(record.at, input);
             }
-            RecordEvent::Typed(text) => self.record_repl_input(record.at, text),
+            RecordEvent::Typed(text) => {
+                self.record_repl_input(record.at, self.running.foreground(), text)
+            }
             RecordEvent::Exited(job, code) => {
                 let command = self.running.end(*job);
                 let cli = command.and_then(|command| self.input_mut(command)?.cli.as_ref());
@@ -217,12 +220,24 @@ impl Recorder {
         self.running.start(start, event);
     }
 
+    fn record_cli_progress(&mut self, at: Time, job: Job, progress: CliProgress<'_>) {
+        if let CliProgress::Printed = progress {
+            return;
+        }
+        if let Some(command) = self.running.get_mut(job) {
+            command.is_idle = matches!(progress, CliProgress::Prompted(_));
+        }
+        if let CliProgress::Received(line) = progress {
+            self.record_repl_input(at, Some(job), line);
+        }
+    }
+
     /// Records a line typed into redis-cli, unless it answers a `--cluster` prompt.
-    fn record_repl_input(&mut self, at: Time, line: &str) {
+    fn record_repl_input(&mut self, at: Time, job: Option<Job>, line: &str) {
         if let Some(keys) = &mut self.keys {
             keys.watch(line);
         }
-        let Some(command) = self.running.foreground_mut() else { return };
+        let Some(command) = job.and_then(|job| self.running.get_mut(job)) else { return };
         if !command.cli.is_cluster_manager()
             && let EventKind::Input(program) = &self.events[command.first_event].kind
         {
@@ -382,6 +397,11 @@ impl SinkHooks for ScriptRecorder<'_> {
     fn cli_started(&mut self, start: &CliStart) {
         self.recorder.borrow_mut().record_cli_start(start);
         self.sink.hooks().cli_started(start);
+    }
+
+    fn cli_progress(&mut self, at: Time, job: Job, progress: CliProgress<'_>) {
+        self.recorder.borrow_mut().record_cli_progress(at, job, progress);
+        self.sink.hooks().cli_progress(at, job, progress);
     }
 
     fn inspect_unfinished_workload(&mut self, workload: &WorkloadDriver, world: &World) {

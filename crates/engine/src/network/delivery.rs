@@ -1,7 +1,6 @@
 //! Decides whether a message is delivered, buffered or dropped. All such decisions go through this
 //! module.
 
-use crate::network::NetworkConfig;
 use crate::network::graph::Path;
 use crate::network::kernel::{RTO_MAX, RetransmitSchedule};
 use sim_core::{SmallRngStream, SmoothNoise, Span, Time};
@@ -56,7 +55,7 @@ impl SendContext {
     /// at its first retransmission timeout. On Linux 6.18, data sent in the first 200 ms arrives
     /// immediately and the rest arrives after the path heals.
     #[inline(always)]
-    pub(crate) fn decide(self, network: &NetworkConfig) -> SendDecision {
+    pub(crate) fn decide(self, latency_bounds: (Span, Span)) -> SendDecision {
         if self.receiver == PeerSocket::Closed {
             return SendDecision::Drop;
         }
@@ -64,7 +63,7 @@ impl SendContext {
             return SendDecision::Hold;
         }
 
-        let mut delay = message_delay(self.path, network, self.latency, self.now);
+        let mut delay = one_way_delay(self.path, latency_bounds, self.latency, self.now);
         if self.path.loss_per_mille != 0 {
             delay = delay + self.loss_delay();
         }
@@ -98,31 +97,15 @@ impl SendContext {
     }
 }
 
-/// Returns the one-way delay of a message, excluding retransmissions.
+/// Returns the one-way delay of a segment, excluding retransmissions.
 #[inline(always)]
-pub(crate) fn message_delay(
+pub(crate) fn one_way_delay(
     path: Path,
-    network: &NetworkConfig,
+    (low, high): (Span, Span),
     latency: SmoothNoise,
     now: Time,
 ) -> Span {
-    let low = network.latency_low + path.delay.low;
-    let high = network.latency_high + path.delay.high;
-    latency.at(now, low, high)
-}
-
-/// Returns the one-way delay of a handshake segment, excluding retransmissions.
-#[inline(always)]
-pub(crate) fn handshake_delay(
-    path: Path,
-    network: &NetworkConfig,
-    latency: SmoothNoise,
-    now: Time,
-) -> Span {
-    match network.handshake {
-        None => message_delay(path, network, latency, now),
-        Some((low, high)) => latency.at(now, low + path.delay.low, high + path.delay.high),
-    }
+    latency.at(now, low + path.delay.low, high + path.delay.high)
 }
 
 /// Randomly decides whether a segment is lost on this path.
@@ -133,6 +116,7 @@ pub(crate) fn is_lost(path: Path, rng: &mut SmallRngStream) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::NetworkConfig;
     use crate::network::graph::Delay;
     use crate::network::kernel::{Segmentation, TimerWheel};
     use sim_core::{RngPurpose, Seed};
@@ -154,7 +138,7 @@ mod tests {
     }
 
     fn decide(path: Path) -> SendDecision {
-        rule(path).decide(&NetworkConfig::default())
+        rule(path).decide(NetworkConfig::default().node_latency())
     }
 
     #[test]
@@ -185,7 +169,7 @@ mod tests {
             has_queued_data: true,
             ..rule(Path::INTACT)
         };
-        assert_eq!(gone.decide(&NetworkConfig::default()), SendDecision::Drop);
+        assert_eq!(gone.decide(NetworkConfig::default().node_latency()), SendDecision::Drop);
     }
 
     #[test]
@@ -196,7 +180,7 @@ mod tests {
                 rule.retransmit_schedule.segments = segmentation;
                 rule.unanswered_since = Some(rule.now);
                 rule.now += Span::millis(ms);
-                rule.decide(&NetworkConfig::default())
+                rule.decide(NetworkConfig::default().node_latency())
             };
             std::assert_matches!(after(0), SendDecision::Deliver(_));
             std::assert_matches!(after(stops - 8), SendDecision::Deliver(_));
@@ -215,7 +199,7 @@ mod tests {
         let late = (0..10_000)
             .filter(|&at| {
                 let rule = SendContext { now: Time(at * 1_000), ..rarely };
-                match rule.decide(&NetworkConfig::default()) {
+                match rule.decide(NetworkConfig::default().node_latency()) {
                     SendDecision::Deliver(delay) => delay >= Span::millis(200),
                     _ => false,
                 }
@@ -228,7 +212,8 @@ mod tests {
     fn loss_delay_is_bounded_without_backoff() {
         let mut rule = rule(Path { loss_per_mille: 999, ..Path::INTACT });
         rule.retransmit_schedule.back_off = false;
-        let SendDecision::Deliver(delay) = rule.decide(&NetworkConfig::default()) else {
+        let SendDecision::Deliver(delay) = rule.decide(NetworkConfig::default().node_latency())
+        else {
             panic!("not delivered")
         };
         assert!(delay < RTO_MAX + Span::secs(1), "{delay}");

@@ -31,6 +31,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 pub(crate) use crate::network::transport::Network;
 
+use crate::network::connection::TcpConnection;
 use crate::network::kernel::{Kernel, Segmentation};
 use crate::network::message::{LinkKind, Message};
 use sim_core::{Span, Time};
@@ -102,6 +103,8 @@ pub struct NetworkConfig {
     /// The latency bounds for TCP handshake segments, or `None` to use the message latency. On a
     /// single host, handshake segments are faster than messages because no process has to wake up.
     pub handshake: Option<(Span, Span)>,
+    /// The latency bounds for everything between a client and a node, or `None` to use the above.
+    pub client_latency: Option<(Span, Span)>,
     /// How long the kernel keeps retransmitting data after the process has closed the socket
     /// (§3.9.2).
     pub orphan_timeout: Span,
@@ -121,6 +124,39 @@ pub struct NetworkConfig {
 }
 
 impl NetworkConfig {
+    /// Returns the maximum one-way latency of any message, including those of clients.
+    #[must_use]
+    pub fn highest_latency(&self) -> Span {
+        self.client_latency.map_or(self.latency_high, |(_, high)| high.max(self.latency_high))
+    }
+
+    /// Returns the latency bounds between two nodes.
+    #[inline(always)]
+    fn node_latency(&self) -> (Span, Span) {
+        (self.latency_low, self.latency_high)
+    }
+
+    /// Returns the latency bounds of a connection, if it has a client with a latency of its own.
+    #[inline(always)]
+    fn client_latency_of(&self, connection: &TcpConnection, link: LinkId) -> Option<(Span, Span)> {
+        let latency = self.client_latency?;
+        let is_client =
+            |end| matches!(connection.end(end).site(), Some(Site::Clients | Site::Beside(_)));
+        (is_client(link) || is_client(link.other())).then_some(latency)
+    }
+
+    /// Returns the latency bounds of a connection's messages.
+    #[inline(always)]
+    fn message_latency(&self, connection: &TcpConnection, link: LinkId) -> (Span, Span) {
+        self.client_latency_of(connection, link).unwrap_or(self.node_latency())
+    }
+
+    /// Returns the latency bounds of the handshake segments between two nodes.
+    #[inline(always)]
+    fn handshake_latency(&self) -> (Span, Span) {
+        self.handshake.unwrap_or(self.node_latency())
+    }
+
     /// Returns how bus packets are split into segments. A packet exceeds the MTU between hosts,
     /// and on one host it is small enough for Nagle's algorithm to delay it.
     #[inline]
@@ -141,6 +177,7 @@ impl Default for NetworkConfig {
             latency_low: Span::micros(200),
             latency_high: Span::millis(1),
             handshake: None,
+            client_latency: None,
             orphan_timeout: kernel::ORPHAN_TIMEOUT,
             client_ip: IpAddr::V4(Ipv4Addr::LOCALHOST),
             nagle: true,

@@ -226,7 +226,8 @@ impl ScheduleSpace {
 
         // A client fetches the slot map, and then writes to one shard after another.
         let requests = 1 + topology.shards.len() as u64;
-        let first_round = plan.header.network.latency_high.times(LATENCIES_PER_WRITE * requests);
+        let first_round =
+            plan.header.network.highest_latency().times(LATENCIES_PER_WRITE * requests);
         survival.warm_up = survival.warm_up.max(Span::millis(first_round.as_millis()));
 
         let space = ScheduleSpace {

@@ -115,6 +115,8 @@ fn renumber_command(command: &Command, renaming: &Renaming<'_>) -> Option<Comman
         Command::PipedLogs(nodes, filters) => {
             Command::PipedLogs(renumber_nodes(nodes, renaming)?, filters.clone())
         }
+        // The text can name any node.
+        Command::Input(_) => return None,
         Command::Version | Command::NoOp | Command::Password(_) => command.clone(),
     })
 }

@@ -15,7 +15,7 @@ use sim_node::config_file::ConfigEdit;
 use sim_scenario::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep, ShardData};
 use sim_scenario::query::ClientQuery;
-use sim_scenario::step::{RedisCli, Step};
+use sim_scenario::step::{RedisCli, Step, TerminalInput};
 
 /// A notification of the script's progress, for backends that track it.
 #[derive(Debug, Clone, Copy)]
@@ -247,6 +247,11 @@ pub trait Backend<'p> {
     fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult;
     /// Starts redis-cli from a timer and does not wait for it to exit.
     fn spawn_redis_cli(&mut self, cli: &RedisCli) -> RunResult;
+    /// Types into the interactive redis-cli.
+    fn type_into_redis_cli(&mut self, _input: &TerminalInput) -> RunResult {
+        let label = "only a simulated cluster can have an open terminal";
+        self.script().fail_as_invalid("nothing reads this input", label)
+    }
     /// Returns whether the background redis-cli is still running, or `None` if there is none.
     fn background_is_running(&self) -> Option<bool>;
     /// Returns true if a redis-cli is running in the background, or on behalf of a timer.

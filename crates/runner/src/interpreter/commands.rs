@@ -7,7 +7,7 @@ use crate::interpreter::{Backend, ClusterView, ScriptEvent};
 use crate::record::{Channel, CliStart, Job, RecordEvent};
 use sim_engine::redis_cli::ExitCode;
 use sim_engine::{NodeNo, ProcessStatus};
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{CatFile, CliRunMode, Command, RedisCli};
 use sim_scenario::{Filter, FilterOutput, NodeFile, argv};
 
@@ -44,7 +44,10 @@ impl dyn Backend<'_> + '_ {
             }
             Command::Version => self.print(Channel::Stdout, &self.server_version()),
             Command::Server(node) => self.run_server(*node),
-            Command::Cat(document) => self.show_file(document),
+            Command::Cat(document) => {
+                let output = self.file_output(document);
+                output.iter().try_for_each(|(channel, text)| self.print(*channel, text))
+            }
             Command::PipedLogs(nodes, filters) => self.filter_logs(nodes, filters),
             Command::Password(password) => {
                 self.script_mut().password =
@@ -52,7 +55,39 @@ impl dyn Backend<'_> + '_ {
                 Ok(())
             }
             Command::NoOp => Ok(()),
+            Command::Input(_) => unreachable!("input is always delayed"),
         }
+    }
+
+    /// Runs a delayed command other than redis-cli, without advancing the clock.
+    pub(super) fn run_delayed_command(
+        &mut self,
+        command: &Command,
+        step: &PlannedStep,
+    ) -> RunResult {
+        let output = match command {
+            Command::Version => vec![(Channel::Stdout, self.server_version())],
+            Command::Cat(document) => self.file_output(document),
+            _ => Vec::new(),
+        };
+
+        self.emit_between_commands(RecordEvent::Command(step.text.clone()))?;
+        for (channel, text) in output {
+            self.emit_between_commands(RecordEvent::Output(Job::Foreground, channel, text))?;
+        }
+        if let Command::Server(node) = *command {
+            self.start_server(step, node)?;
+        }
+        Ok(())
+    }
+
+    /// Emits a record now, or once the foreground command has finished.
+    fn emit_between_commands(&mut self, record: RecordEvent) -> RunResult {
+        if self.script().is_terminal_busy {
+            self.script_mut().held_records.push(record);
+            return Ok(());
+        }
+        self.emit(record)
     }
 
     /// Returns the invocation with the current addresses of the nodes that it names, if it names any.
@@ -182,16 +217,21 @@ impl dyn Backend<'_> + '_ {
         self.print(Channel::Stdout, &String::from_utf8_lossy(&filtered.output))
     }
 
-    fn show_file(&mut self, document: &CatFile) -> RunResult {
+    /// Returns the output of `cat`.
+    fn file_output(&mut self, document: &CatFile) -> Vec<(Channel, String)> {
+        let mut output = Vec::new();
         let text = self.file(document.node, document.file);
         if text.is_none() {
             let message = format!("cat: {}: No such file or directory\n", document.path);
-            self.print(Channel::Stderr, &message)?;
+            output.push((Channel::Stderr, message));
         }
         let first =
             FilterOutput { output: text.unwrap_or_default().into_bytes(), code: ExitCode(0) };
         let ended = run_pipeline(&document.filters, first);
-        self.print(Channel::Stdout, &String::from_utf8_lossy(&ended.output))
+        if !ended.output.is_empty() {
+            output.push((Channel::Stdout, String::from_utf8_lossy(&ended.output).into_owned()));
+        }
+        output
     }
 }
 

@@ -140,6 +140,8 @@ pub struct ScriptState {
     /// True while a foreground command owns the terminal. Output from other programs is buffered
     /// during this time.
     pub(crate) is_terminal_busy: bool,
+    /// The records of the delayed commands that have run while the terminal was busy.
+    held_records: Vec<RecordEvent>,
     pub(crate) timers: TimerQueue,
     pub(crate) always_checks: AlwaysChecks,
     faults: FaultStacks,
@@ -190,6 +192,7 @@ impl ScriptState {
             deadline: Deadline::None,
             failed_assertions: FailedAssertions::EndRun,
             is_terminal_busy: false,
+            held_records: Vec::new(),
             timers: TimerQueue::default(),
             always_checks: AlwaysChecks::default(),
             faults: FaultStacks::default(),
@@ -226,6 +229,7 @@ impl ScriptState {
             span: self.span.clone(),
             output: self.output.clone(),
             output_source: self.output_source.clone(),
+            held_records: self.held_records.clone(),
             timers: self.timers.clone(),
             always_checks: self.always_checks.clone(),
             faults: self.faults.clone(),
@@ -415,7 +419,8 @@ impl dyn Backend<'_> + '_ {
 
         self.script_mut().current_step = Some((index, self.now()));
         self.report_step_progress(step, StepProgress::Started(index));
-        let outcome = if step.has_runtime_placeholders {
+        let is_resolved_later = step.after.is_some() && variables::has_id_placeholder(step);
+        let outcome = if step.has_runtime_placeholders && !is_resolved_later {
             self.resolve_step(number, step).and_then(|step| self.step_with_review(number, &step))
         } else {
             self.step_with_review(number, step)
@@ -640,6 +645,9 @@ impl dyn Backend<'_> + '_ {
         self.script_mut().is_terminal_busy = true;
         let outcome = self.run_command(command, text);
         self.script_mut().is_terminal_busy = false;
+        for record in std::mem::take(&mut self.script_mut().held_records) {
+            self.emit(record)?;
+        }
         outcome
     }
 

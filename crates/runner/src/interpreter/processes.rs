@@ -201,6 +201,14 @@ impl dyn Backend<'_> + '_ {
         self.advance_until(NEVER, &mut |run| run.status(node) != ProcessStatus::Starting).map(drop)
     }
 
+    /// Like `run_server`, but does not wait.
+    pub(super) fn start_server(&mut self, step: &PlannedStep, node: NodeNo) -> RunResult {
+        if self.status(node) == ProcessStatus::Crashing {
+            return self.start_after_exit(step, node);
+        }
+        self.start_unless_restarted(node)
+    }
+
     /// Waits until the job of a step is complete.
     pub(super) fn wait_for_job(&mut self, step: &PlannedStep) -> RunResult {
         let is_of_step =

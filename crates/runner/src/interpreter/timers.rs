@@ -14,6 +14,7 @@ use crate::interpreter::patterns::RunningPatterns;
 use crate::interpreter::pods::PodReplacement;
 use crate::interpreter::processes::ProcessJob;
 use crate::interpreter::supervision::Supervision;
+use crate::interpreter::variables::ScheduledValues;
 use crate::interpreter::{ActionProgress, Backend, ScriptEvent, ScriptState};
 use crate::record::{Channel, Job, RecordEvent, StepDuration, StepProgress};
 use sim_core::{Span, Time};
@@ -21,7 +22,7 @@ use sim_engine::{Fault, NEVER, NodeNo, ProcessStatus};
 use sim_scenario::durations::human_readable;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::plan::recording::SESSION_END;
-use sim_scenario::step::{Command, ProcessAction, RedisCli, Step};
+use sim_scenario::step::{CliRunMode, Command, ProcessAction, RedisCli, Step};
 
 #[derive(Clone)]
 struct Timer {
@@ -31,8 +32,8 @@ struct Timer {
 
 #[derive(Clone)]
 enum TimerAction {
-    /// Executes the step. `chosen` holds the nodes that its count selected when it was scheduled.
-    Execute { number: u64, chosen: Vec<NodeNo> },
+    /// Executes the step.
+    Execute { number: u64, scheduled: ScheduledValues },
     /// Ends the step's faults.
     Expire(FaultId),
     /// Starts the nodes that the step took down, unless a later step has taken them over.
@@ -191,7 +192,8 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn schedule_step(&mut self, after: Span, number: u64, step: &PlannedStep) {
         let due = self.now() + after;
         let step = PlannedStep { after: None, ..step.clone() };
-        let action = TimerAction::Execute { number, chosen: self.preselect_nodes(number, &step) };
+        let action =
+            TimerAction::Execute { number, scheduled: self.scheduled_values(number, &step) };
         self.script_mut().timers.add(due, Timer { step, action });
     }
 
@@ -327,8 +329,8 @@ impl dyn Backend<'_> + '_ {
 
     fn fire_timer(&mut self, Timer { step, action }: Timer) -> RunResult {
         match action {
-            TimerAction::Execute { number, chosen } => {
-                let step = match self.resolve_preselected(number, &step, &chosen) {
+            TimerAction::Execute { number, scheduled } => {
+                let step = match self.resolve_when_due(number, &step, &scheduled) {
                     Ok(step) => step,
                     Err(halt) => return self.skip_if_impossible(Err(halt), &step.text),
                 };
@@ -358,6 +360,8 @@ impl dyn Backend<'_> + '_ {
             Step::Command(Command::RedisCli(cli)) => {
                 return self.start_delayed_cli(cli, &step.text);
             }
+            Step::Command(Command::Input(input)) => return self.type_into_redis_cli(input),
+            Step::Command(command) => return self.run_delayed_command(command, step),
             Step::Note(text) => return self.emit_from_timer(RecordEvent::Note(text.clone())),
             _ => match self.begin_action(number, step)? {
                 ActionProgress::AwaitsPods => return Ok(()),
@@ -391,7 +395,8 @@ impl dyn Backend<'_> + '_ {
             return connected.iter().try_for_each(|cli| self.start_delayed_cli(cli, &cli.line));
         }
         self.emit_from_timer(RecordEvent::Step(text.to_owned(), StepDuration::default()))?;
-        self.announce_cli(cli, Some(text));
+        let is_interactive = cli.mode == CliRunMode::Interactive;
+        self.announce_cli(cli, Some(if is_interactive { &cli.line } else { text }));
         self.supervise(cli.hosts.supervisor);
         self.watch_cli_failover(cli);
         self.spawn_redis_cli(&self.with_password(cli))

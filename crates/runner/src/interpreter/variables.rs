@@ -12,10 +12,19 @@ use sim_node::Flags;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{
-    self, Command, Context, Entry, LetValue, NodeCount, Selector, ShardRole, Step,
+    self, Command, Context, Entry, LetValue, NodeCount, Selector, ShardRole, Step, TerminalInput,
 };
 use sim_scenario::template::{self, BoundValue, PlaceholderValue, TemplatePiece};
 use sim_scenario::words::Line;
+
+/// The state of the run at the time at which a delayed step was scheduled.
+#[derive(Clone, Default)]
+pub(super) struct ScheduledValues {
+    /// The nodes that the step's count selected.
+    chosen: Vec<NodeNo>,
+    /// The variables and the ID of each node, if the step still has its placeholders.
+    unresolved: Option<(BTreeMap<String, BoundValue>, Vec<Option<NodeId>>)>,
+}
 
 impl dyn Backend<'_> + '_ {
     /// Executes a step such as `let victim = any master` or `let epoch = cluster_my_epoch of 7000`.
@@ -73,16 +82,40 @@ impl dyn Backend<'_> + '_ {
         resolved.or_else(|reason| self.script().fail_as_invalid(&reason.message, reason.label))
     }
 
-    /// Returns the nodes that the count of a delayed step would select now.
-    pub(super) fn preselect_nodes(&self, number: u64, step: &PlannedStep) -> Vec<NodeNo> {
-        let Some(wanted) = count_of(step) else { return Vec::new() };
-        let candidates = select(self.plan(), &*self.view(), wanted.selector);
-        choose_random(candidates, wanted.count, self.script().seed, number)
+    /// Returns the values that a delayed step keeps from the time at which it is scheduled.
+    pub(super) fn scheduled_values(&self, number: u64, step: &PlannedStep) -> ScheduledValues {
+        let mut values = ScheduledValues::default();
+        if has_id_placeholder(step) {
+            let view = self.view();
+            let ids = self.plan().roster.all().map(|node| view.id(node)).collect();
+            values.unresolved = Some((self.script().variables.clone(), ids));
+        } else if let Some(wanted) = count_of(step) {
+            let candidates = select(self.plan(), &*self.view(), wanted.selector);
+            values.chosen = choose_random(candidates, wanted.count, self.script().seed, number);
+        }
+        values
+    }
+
+    /// Resolves the IDs or the count of a delayed step that is due.
+    pub(super) fn resolve_when_due(
+        &self,
+        number: u64,
+        step: &PlannedStep,
+        scheduled: &ScheduledValues,
+    ) -> RunResult<PlannedStep> {
+        let Some((variables, former_ids)) = &scheduled.unresolved else {
+            return self.resolve_preselected(number, step, &scheduled.chosen);
+        };
+        let view = self.view();
+        let locate =
+            |node: NodeNo| (view.id(node).or(former_ids[node.index()]), view.address(node).port());
+        let resolved = resolve(self.plan(), step, variables, &locate);
+        resolved.or_else(|reason| self.script().fail_as_invalid(&reason.message, reason.label))
     }
 
     /// Replaces the count of a delayed step that is due. The earlier choice stays if it is still
     /// valid, because stored snapshots depend on it.
-    pub(super) fn resolve_preselected(
+    fn resolve_preselected(
         &self,
         number: u64,
         step: &PlannedStep,
@@ -96,6 +129,16 @@ impl dyn Backend<'_> + '_ {
         let text = wanted.replace(&step.text, chosen, &self.plan().roster);
         self.resolve_step(number, &PlannedStep { text, ..step.clone() })
     }
+}
+
+/// Returns true if a step refers to a node's ID, which a delayed step only knows when it is due.
+pub(super) fn has_id_placeholder(step: &PlannedStep) -> bool {
+    step.has_runtime_placeholders
+        && step
+            .lines()
+            .iter()
+            .flat_map(|line| template::pieces(line))
+            .any(|piece| matches!(piece, TemplatePiece::Braced(_, name) if name.ends_with(".id")))
 }
 
 fn count_of(step: &PlannedStep) -> Option<NodeCount> {
@@ -235,7 +278,10 @@ pub fn resolve(
     let (entry, failure_domains) = step::reparse(&line, &planned.step, context)?;
     let mut step = match entry {
         Entry::Step { step, .. } => step,
-        Entry::Input(_) => planned.step.clone(),
+        // Without its `after`, a delayed line looks like the input of a step.
+        Entry::Input(text) => {
+            Step::Command(Command::Input(TerminalInput::new(&text, planned.span.clone())))
+        }
     };
 
     // The input of redis-cli is on separate lines of the script, which were not parsed again.

@@ -22,7 +22,7 @@ use sim_node::config_file::ConfigEdit;
 use sim_scenario::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep, ShardData};
 use sim_scenario::query::ClientQuery;
-use sim_scenario::step::{RedisCli, Step};
+use sim_scenario::step::{RedisCli, Step, TerminalInput};
 
 impl<'a> Backend<'a> for Runner<'a> {
     fn plan(&self) -> &'a Plan {
@@ -299,8 +299,11 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn spawn_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
-        self.terminal_host().start_detached(cli);
-        Ok(())
+        self.terminal_host().start_detached(cli)
+    }
+
+    fn type_into_redis_cli(&mut self, input: &TerminalInput) -> RunResult {
+        self.terminal_host().type_input(input)
     }
 
     fn background_is_running(&self) -> Option<bool> {
@@ -308,7 +311,7 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn any_redis_cli_is_running(&self) -> bool {
-        self.simulation.cli.any_running()
+        self.simulation.cli.running().iter().any(|&tool| !self.terminals.is_idle(tool))
     }
 
     fn redirect_loop(&self, in_background: bool) -> Option<RedirectLoop> {

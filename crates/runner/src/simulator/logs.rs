@@ -86,6 +86,8 @@ impl LogStore {
                 _ => continue,
             };
 
+            // A delayed step can be due during any later step.
+            let index = if step.after.is_some() { steps.len() } else { index };
             if step.has_runtime_placeholders {
                 // A variable is resolved only when the step runs, so it could refer to any node.
                 for log in &mut logs {

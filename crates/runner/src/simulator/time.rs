@@ -190,6 +190,7 @@ impl Runner<'_> {
         self.options.live_logs == LiveLogs::None
             && self.pacer_interval.is_none()
             && self.terminals.background.is_none()
+            && self.terminals.interactive.is_none()
             && !self.script.timers.awaits_processes()
     }
 

@@ -173,6 +173,8 @@ pub struct NetworkTable {
     /// on the same host, a realistic value is `6us..14us`, because the kernel replies without
     /// waking a process.
     pub handshake: Option<Located<String>>,
+    /// The latency between a client and a node, if it differs from that between nodes.
+    pub client_latency: Option<Located<String>>,
     /// The Linux kernel version, for example `5.15`, which determines when a SYN is retransmitted.
     /// Default: a recent kernel.
     pub kernel: Option<Located<String>>,

@@ -18,6 +18,8 @@ pub(super) struct StepScanner<'a> {
     output_has_passwords: bool,
     /// Whether the next line of input is a password, as after `--askpass`.
     awaits_password: bool,
+    /// The same for the interactive redis-cli, whose input can follow other steps.
+    terminal_awaits_password: bool,
     found: Vec<Credential>,
 }
 
@@ -27,6 +29,7 @@ impl<'a> StepScanner<'a> {
             directory,
             output_has_passwords: false,
             awaits_password: false,
+            terminal_awaits_password: false,
             found: Vec::new(),
         }
     }
@@ -60,6 +63,12 @@ impl<'a> StepScanner<'a> {
             return self.scan_input(&input, awaits_password);
         }
 
+        if let Some((_, input)) = step::delayed_input(&line.text) {
+            let input = whole.part(line.text.len() - input.len()..line.text.len());
+            let awaits_password = std::mem::take(&mut self.terminal_awaits_password);
+            return self.scan_input(&input, awaits_password);
+        }
+
         let Some(verb) = words_from_verb(&line.text).next() else { return };
         let from_verb = whole.part(offset_in(&line.text, verb)..line.text.len());
         match verb {
@@ -72,6 +81,10 @@ impl<'a> StepScanner<'a> {
             }
             "configure" => self.scan_edit(&from_verb.split(Syntax::Step(Escapes::RedisCli))),
             "export" => self.scan_variables(&from_verb.split(Syntax::Step(Escapes::RedisCli))),
+            "interactive:" => {
+                self.scan_command_line(&from_verb, false);
+                self.terminal_awaits_password = self.awaits_password;
+            }
             _ => self.scan_command_line(&from_verb, verb == "on" || step::is_direct(verb)),
         }
     }

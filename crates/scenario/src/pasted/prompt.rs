@@ -47,7 +47,7 @@ pub struct RedisPrompt {
     /// The range of the prompt within the line.
     prompt: ByteSpan,
     /// The start offset of the input within the line.
-    pub(crate) input_start: usize,
+    pub input_start: usize,
 }
 
 /// Returns the step in a pasted line, and the shell's prompt before it.

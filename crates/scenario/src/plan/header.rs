@@ -101,6 +101,10 @@ fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
     let default_latency = SpanRange { low: default.latency_low, high: default.latency_high };
     let latency = reader.parse_or(expected, table.latency.as_ref(), default_latency, parse_latency);
     let handshake = reader.parse_or(expected, table.handshake.as_ref(), latency, parse_latency);
+    let client_latency = table
+        .client_latency
+        .as_ref()
+        .map(|given| reader.parse_or(expected, Some(given), latency, parse_latency));
 
     NetworkConfig {
         kernel: reader.parse_or(
@@ -113,6 +117,7 @@ fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
         latency_high: latency.high,
         // `None` gives TCP handshakes the same latency as messages.
         handshake: (handshake != latency).then_some((handshake.low, handshake.high)),
+        client_latency: client_latency.map(|range| (range.low, range.high)),
         delivers_orphaned_data: value_or(&table.orphans, true),
         syn_back_off: value_or(&table.syn_back_off, true),
         back_off: value_or(&table.back_off, true),

@@ -36,6 +36,37 @@ pub enum Command {
     Password(String),
     /// Filters the logs of several nodes, as in `log all | grep FAIL`.
     PipedLogs(Vec<NodeNo>, Vec<Filter>),
+    /// Types into the [interactive](CliRunMode::Interactive) redis-cli, as in `after 5s > yes`.
+    Input(TerminalInput),
+}
+
+/// Input for the interactive redis-cli.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TerminalInput {
+    Line(InputLine),
+    /// Ctrl-C.
+    Interrupt,
+}
+
+impl TerminalInput {
+    const INTERRUPT: &str = "^C";
+
+    #[must_use]
+    pub fn new(text: &str, span: ByteSpan) -> TerminalInput {
+        if text == Self::INTERRUPT {
+            return TerminalInput::Interrupt;
+        }
+        TerminalInput::Line(InputLine::new(text.to_owned(), span))
+    }
+
+    /// Returns the input as a terminal echoes it.
+    #[must_use]
+    pub fn text(&self) -> &str {
+        match self {
+            TerminalInput::Line(line) => &line.text,
+            TerminalInput::Interrupt => Self::INTERRUPT,
+        }
+    }
 }
 
 /// An invocation of redis-cli.
@@ -68,6 +99,8 @@ pub enum CliRunMode {
     Aborted(NonZeroU32),
     /// Runs in the background. The script continues once all input has been typed.
     Background,
+    /// Starts from a timer, and reads each [`Command::Input`] until another such redis-cli starts.
+    Interactive,
     /// Runs alongside the given node, so that redis-cli is always on the same side of a partition.
     SameSideAsNode(NodeNo),
     /// Runs a plain Redis command and waits for it to finish. redis-cli
@@ -192,6 +225,11 @@ pub(super) fn redis_server(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Di
     let word = cursor.take("`-v` or a config file such as `7000/redis.conf`")?;
     if word.text == "-v" || word.text == "--version" {
         return Ok(Step::Command(Command::Version));
+    }
+    if matches!(word.text.as_str(), "-c" | "-p") {
+        let message = format!("`{}` is an option of redis-cli, not of redis-server", word.text);
+        let error = Diagnostic::new(message, word.span.clone(), "expected a config file");
+        return Err(error.hint("write `redis-cli` in place of `redis-server`"));
     }
     if let Some(option) =
         std::iter::once(word).chain(cursor.peek()).find(|word| word.text.starts_with("--"))

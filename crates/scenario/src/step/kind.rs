@@ -3,7 +3,7 @@
 //! A Redis command has the same kind however it is sent: as a step of its own, with redis-cli, typed
 //! into a session, with `--cluster call`, or by `send`, `expect` or `wait until`.
 
-use crate::step::{Command, ProcessAction, RedisCli, Step};
+use crate::step::{Command, ProcessAction, RedisCli, Step, TerminalInput};
 use sim_core::args;
 use sim_node::clients::command::{is_query, may_write, spec_of};
 
@@ -177,6 +177,7 @@ impl Step {
                 let typed = cli.stdin.iter().map(|line| line.words());
                 typed.chain([cli.command().to_vec(), cli.called_command().to_vec()]).collect()
             }
+            Step::Command(Command::Input(TerminalInput::Line(line))) => vec![line.words()],
             Step::Send(query) | Step::ExpectReply(query) | Step::WaitReply(query, _) => {
                 vec![query.command_at(0).collect()]
             }
@@ -214,7 +215,9 @@ impl Command {
         match self {
             Command::RedisCli(cli) => cli.kind(),
             Command::Server(_) => StepKind::Operation(Operation::Start),
-            Command::Version
+            Command::Input(TerminalInput::Line(line)) => StepKind::of_command(&line.words()),
+            Command::Input(TerminalInput::Interrupt)
+            | Command::Version
             | Command::Cat(_)
             | Command::NoOp
             | Command::Password(_)

@@ -1,5 +1,5 @@
-//! The prefixes that change how redis-cli runs: `abort after 12:`, `in background:` and
-//! `beside 7000:`.
+//! The prefixes that change how redis-cli runs: `abort after 12:`, `in background:`,
+//! `beside 7000:` and `interactive:`.
 
 use std::num::NonZeroU32;
 
@@ -13,6 +13,7 @@ pub(super) fn prefix_length(verb: &str) -> usize {
     match verb {
         "abort" => 3,
         "in" | "beside" => 2,
+        "interactive:" => 1,
         _ => 0,
     }
 }
@@ -37,6 +38,7 @@ fn mode_after(cursor: &mut Cursor<'_>, verb: &Word) -> Result<CliRunMode, Diagno
     match verb.text.as_str() {
         "abort" => parse_abort(cursor),
         "in" => parse_background(cursor),
+        "interactive:" => Ok(CliRunMode::Interactive),
         _ => parse_beside(cursor),
     }
 }

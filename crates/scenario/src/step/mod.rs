@@ -63,7 +63,7 @@ pub use crate::pasted::prompt::redis_prompt;
 pub use crate::pasted::trib_option_hint;
 pub use crate::step::ambiguous::{AmbiguousWrite, reparse};
 pub use crate::step::build::TimedStep;
-pub use crate::step::command::{CatFile, CliRunMode, Command, InputLine, RedisCli};
+pub use crate::step::command::{CatFile, CliRunMode, Command, InputLine, RedisCli, TerminalInput};
 pub use crate::step::count::NodeCount;
 pub use crate::step::direct::address_options;
 pub use crate::step::hosts::NamedHosts;
@@ -105,7 +105,7 @@ use crate::pasted::programs::{
 use crate::query::ClientQuery;
 use crate::suggest;
 use crate::units::SpanRange;
-use crate::words::{Cursor, Line, Remarks, Word};
+use crate::words::{Cursor, Line, Remarks, Word, offset_in};
 use sim_core::{Span, Time, Version, Wall};
 use sim_engine::{DeathKind, Fault, Invariant, NodeNo};
 use sim_node::config_file::ConfigEdit;
@@ -274,12 +274,13 @@ pub enum Entry {
 type VerbParser = fn(&mut Cursor<'_>, &Word) -> Result<Step, Diagnostic>;
 
 /// The parser for each step verb. A valid redis-cli command line is read by [`Statement`] instead.
-const VERBS: [(&str, VerbParser); 55] = [
+const VERBS: [(&str, VerbParser); 56] = [
     ("redis-cli", launch::reject),
     ("on", direct::on_node),
     ("abort", launch::reject),
     ("in", launch::reject),
     ("beside", launch::reject),
+    ("interactive:", launch::reject),
     ("redis-server", command::redis_server),
     ("cat", command::show_file),
     ("vi", command::show_file),
@@ -381,6 +382,10 @@ fn parse_native(line: &Line, context: Context<'_>) -> Result<(Entry, Remarks), D
         return Ok((Entry::Input(input.to_owned()), Remarks::default()));
     }
 
+    if let Some((start, input)) = delayed_input(&line.text) {
+        return Ok((parse_delayed_input(line, start, input, context)?, Remarks::default()));
+    }
+
     // Split off the pipes, as in `cluster nodes | grep master`.
     let pipeline = if is_shell_command(line) {
         Some(Pipeline::split(line, CommentSyntax::LoneHash)?)
@@ -419,6 +424,34 @@ fn parse_native(line: &Line, context: Context<'_>) -> Result<(Entry, Remarks), D
 /// Returns the text of a `> ` line, which is input for the previous step's program.
 pub(crate) fn input_text(line: &str) -> Option<&str> {
     if line == ">" { Some("") } else { line.strip_prefix("> ") }
+}
+
+/// Returns the offset of the `>` in a line such as `after 5s > yes`, and the text after it.
+pub(crate) fn delayed_input(line: &str) -> Option<(usize, &str)> {
+    let start = offset_in(line, words_from_verb(line).next()?);
+    let input = input_text(&line[start..])?;
+    (!line[..start].trim().is_empty()).then_some((start, input))
+}
+
+/// Parses the time prefix of a line whose input is `text`, and whose `>` is at `start_offset`.
+fn parse_delayed_input(
+    line: &Line,
+    start_offset: usize,
+    text: &str,
+    context: Context<'_>,
+) -> Result<Entry, Diagnostic> {
+    let prefix = line.part(0..start_offset);
+    let words = prefix.words()?;
+    let mut cursor = Cursor::new(&prefix, &words, context.roster);
+    let (at, after) = timing::parse_prefix(&mut cursor, context.start)?;
+
+    let span = line.source_span(start_offset..line.text.len());
+    if after.is_none() {
+        let error = Diagnostic::new("input cannot have `at`", span, "expected a step");
+        return Err(error.hint("remove `at` and its time"));
+    }
+    let step = Step::Command(Command::Input(TerminalInput::new(text, span)));
+    Ok(Entry::Step { at, after, duration: None, start_offset, step })
 }
 
 /// Returns true if the line is a shell command, so that pipes and other shell syntax apply.

@@ -101,7 +101,7 @@ pub(super) fn check(
 
     if after.is_some() && !can_be_delayed(step) {
         let message = "this step cannot be delayed with `after`";
-        let label = "only faults, redis-cli, comments and `start workload` can be delayed";
+        let label = "only faults, commands, comments and `start workload` can be delayed";
         let hint = "remove `after`, and put a `wait` step before this one";
         return Err(Diagnostic::new(message, verb.span.clone(), label).hint(hint));
     }
@@ -118,6 +118,7 @@ fn can_be_delayed(step: &Step) -> bool {
         | Step::StartWorkload(_)
         | Step::Note(_) => true,
         Step::Command(Command::RedisCli(cli)) => cli.mode != CliRunMode::Background,
+        Step::Command(command) => !matches!(command, Command::Password(_) | Command::PipedLogs(..)),
         _ => false,
     }
 }

@@ -7,7 +7,7 @@ use crate::pasted::programs::program_name;
 use crate::pasted::prompt::{self, ShellPrompt, Vocabulary, without_prompt};
 use crate::pasted::tool::without_kubectl_scope;
 use crate::pasted::typography::{straighten_quotes, with_hyphens};
-use crate::step::{Statement, is_comment, is_verb, phrases, verbs, words_from_verb};
+use crate::step::{Statement, delayed_input, is_comment, is_verb, phrases, verbs, words_from_verb};
 use crate::words::{Line, Word};
 
 const VOCABULARY: Vocabulary = Vocabulary { is_verb, opens_phrase: phrases::opens_phrase };
@@ -39,7 +39,8 @@ pub fn normalise_with_names(line: Line, directory: &NodeDirectory) -> Result<Lin
 pub(crate) fn with_canonical_phrases(line: Line, directory: &NodeDirectory) -> Line {
     // No phrase applies to these programs, and their lines are the longest.
     let program = line.text.split_whitespace().next().unwrap_or_default();
-    if is_comment(&line) || matches!(program, "redis-cli" | "docker") {
+    let is_input = delayed_input(&line.text).is_some();
+    if is_input || is_comment(&line) || matches!(program, "redis-cli" | "docker") {
         return line;
     }
     let mut line = phrases::normalise_step(without_kubectl_scope(line), directory);

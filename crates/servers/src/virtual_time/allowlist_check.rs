@@ -136,6 +136,14 @@ impl AllowlistCheck<'_> {
         let resolved =
             if planned.has_runtime_placeholders { self.substitute_examples(planned) } else { None };
         match &resolved.as_ref().unwrap_or(planned).step {
+            Step::Command(Command::RedisCli(cli)) if cli.mode == CliRunMode::Interactive => {
+                let label = "only a simulated cluster can have an open terminal";
+                self.diagnostics.push(unsupported_error(
+                    "interactive:",
+                    planned.span.clone(),
+                    label,
+                ));
+            }
             Step::Command(Command::RedisCli(cli)) => self.check_redis_cli(cli, &planned.span),
             Step::Send(query)
             | Step::ExpectReply(query)

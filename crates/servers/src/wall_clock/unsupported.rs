@@ -46,7 +46,10 @@ fn unsupported_step(planned: &PlannedStep) -> Option<Diagnostic> {
             CliRunMode::SameSideAsNode(_) => {
                 "the real redis-cli runs locally and cannot be placed behind a partition"
             }
-            CliRunMode::Foreground | CliRunMode::Background | CliRunMode::Direct(_) => return None,
+            CliRunMode::Foreground
+            | CliRunMode::Background
+            | CliRunMode::Interactive
+            | CliRunMode::Direct(_) => return None,
         },
         Step::Process(ProcessAction::PowerOff | ProcessAction::Reboot, _) => {
             "only the server process can be stopped, not its host"
@@ -97,7 +100,7 @@ const LATENCY_THRESHOLD: Span = Span::millis(2);
 
 /// Returns true if the scenario's latency is high enough that real traffic must be delayed.
 pub(crate) fn is_slow(plan: &Plan) -> bool {
-    plan.header.network.latency_high >= LATENCY_THRESHOLD
+    plan.header.network.highest_latency() >= LATENCY_THRESHOLD
 }
 
 /// Returns true if the scenario has network faults or added latency, both of which require proxies.

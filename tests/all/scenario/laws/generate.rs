@@ -52,6 +52,7 @@ const NATIVE: &[&str] = &[
     "expect always <a> running or <a> stopped; note halfway; expect <b> running for 200ms",
     "in background: redis-cli --cluster check <at>; wait for redis-cli",
     "abort after 1: redis-cli --cluster info <at>",
+    "after 10ms interactive: redis-cli --cluster reshard <at>; after 200ms > ^C; wait 300ms",
     "cat <a>/nodes.conf | grep myself; log <a> <b> | grep Ready; redis-server -v; mkdir backup",
     "stop <a>; wait 100ms; redis-server <a>/redis.conf",
     "upgrade <a> to <version>; configure <a> <b> hz 20; expect invariants hold",
@@ -273,7 +274,7 @@ impl Generator<'_> {
 }
 
 /// The number of values that [`kind_of`] returns.
-const KINDS: usize = 38;
+const KINDS: usize = 40;
 
 /// Names the kind of a step. Each kind needs a place in the generator, and each fault in [`FAULTS`].
 fn kind_of(step: &Step) -> &'static str {
@@ -282,9 +283,11 @@ fn kind_of(step: &Step) -> &'static str {
             CliRunMode::Foreground => "redis-cli",
             CliRunMode::Aborted(_) => "abort",
             CliRunMode::Background => "in background",
+            CliRunMode::Interactive => "interactive",
             CliRunMode::SameSideAsNode(_) => "beside",
             CliRunMode::Direct(_) => "direct command",
         },
+        Step::Command(Command::Input(_)) => "delayed input",
         Step::Command(Command::Version) => "version",
         Step::Command(Command::Server(_)) => "redis-server",
         Step::Command(Command::Cat(_)) => "cat",

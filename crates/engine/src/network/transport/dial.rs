@@ -116,16 +116,16 @@ impl Network {
         let acceptor = site_number(Site::Node(owner));
         let forward = self.latencies.compute(opener, acceptor);
         let back = self.latencies.compute(acceptor, opener);
-        let syn = delivery::handshake_delay(Path::INTACT, &self.config, forward, now);
-        let rst = delivery::handshake_delay(Path::INTACT, &self.config, back, now + syn);
+        let bounds = self.config.handshake_latency();
+        let syn = delivery::one_way_delay(Path::INTACT, bounds, forward, now);
+        let rst = delivery::one_way_delay(Path::INTACT, bounds, back, now + syn);
         (syn, rst)
     }
 
     /// Returns the longest time until an attempt on an unimpaired path is refused. The next two
     /// methods need it to fit in 16 bits.
     pub(crate) fn longest_refusal(&self) -> Span {
-        let usual = (self.config.latency_low, self.config.latency_high);
-        let (low, high) = self.config.handshake.unwrap_or(usual);
+        let (low, high) = self.config.handshake_latency();
         low.max(high).times(2)
     }
 
@@ -275,7 +275,8 @@ impl Network {
         let connection = &mut self.connections[from.connection()];
         let path = path_of(&self.paths, connection, from);
         let latency = connection.latency(from, &mut self.latencies);
-        let arrival = now + delivery::message_delay(path, &self.config, latency, now);
+        let bounds = self.config.message_latency(connection, from);
+        let arrival = now + delivery::one_way_delay(path, bounds, latency, now);
         connection.ordered_arrival(from, arrival)
     }
 }
@@ -292,6 +293,7 @@ fn handshake_arrival(
 ) -> Time {
     let path = path_of(paths, connection, from);
     let latency = connection.latency(from, latencies);
-    let arrival = now + delivery::handshake_delay(path, config, latency, now);
+    let bounds = config.client_latency_of(connection, from).unwrap_or(config.handshake_latency());
+    let arrival = now + delivery::one_way_delay(path, bounds, latency, now);
     connection.ordered_arrival(from, arrival)
 }

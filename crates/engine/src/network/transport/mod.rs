@@ -258,7 +258,7 @@ impl Network {
             has_queued_data: !connection.held(from).is_empty(),
             retransmit_schedule: retransmit_schedule(&self.config, self.wheel, connection, from),
         };
-        match context.decide(&self.config) {
+        match context.decide(self.config.message_latency(connection, from)) {
             SendDecision::Deliver(delay) => {
                 // Nagle's algorithm can delay data, but not a FIN or RST.
                 let may_send_at = connection.may_send_at(from, iteration);

@@ -51,7 +51,7 @@ pub struct Invocation {
 /// A chunk of terminal output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutputChunk {
-    at: Time,
+    pub at: Time,
     pub source: TextSource,
     pub text: Vec<u8>,
 }

@@ -89,7 +89,7 @@ impl KeyedScript {
         let mut writes: Vec<String> = lines.collect::<Option<_>>()?;
 
         // Steps with a time keep their distances, and start once the writes have surely finished.
-        let per_write = plan.header.network.latency_high.times(LATENCIES_PER_WRITE);
+        let per_write = plan.header.network.highest_latency().times(LATENCIES_PER_WRITE);
         let write_time = (per_write + DISK_TIME_PER_WRITE).times(keys.0.len() as u64);
         let delay = Span::secs(write_time.as_millis().div_ceil(1_000)) + PROPAGATION_TIME;
         let mut steps = plan.steps.clone();

@@ -5,6 +5,7 @@
 //! another command.
 
 mod failures;
+mod interactive;
 mod output;
 mod prompts;
 mod redirects;
@@ -17,9 +18,11 @@ use crate::record::{Ending, Job, Record, RecordEvent, Sink, StepDuration};
 use failures::unanswered_prompt_error;
 pub use failures::unread_input_hint;
 pub(crate) use failures::{PASSWORD_HINT, needless_password_hint};
+use interactive::InteractiveCli;
+use output::OutputPiece;
 use sim_engine::redis_cli::{
     CliProcesses, CliRunError, CliStatus, CliTransport, ExitCode, Invocation, SentRequest,
-    ShellEnvironment, TextSource,
+    ShellEnvironment,
 };
 use sim_engine::{CliId, Site};
 use sim_scenario::ByteSpan;
@@ -78,6 +81,8 @@ pub struct Terminals {
     /// The redis-cli processes that were started by timers and are still running.
     pub(crate) detached: Vec<Terminal>,
     detached_count: u32,
+    /// The detached redis-cli that reads the delayed input.
+    pub(crate) interactive: Option<InteractiveCli>,
     /// True if the last program output did not end with a newline.
     has_partial_line: bool,
     /// Timer records that are deferred until the current line of output ends.
@@ -176,7 +181,7 @@ pub(crate) struct Terminal {
     /// The end of the output that has been read.
     read_position: OutputPosition,
     /// Output that has been read but not shown, because its line is incomplete.
-    buffered: Vec<(TextSource, String)>,
+    buffered: Vec<OutputPiece>,
     /// All output shown so far.
     output: String,
     /// The input of the pipeline, once the process has exited.
@@ -238,8 +243,7 @@ impl dyn TerminalHost<'_> + '_ {
     /// Kills the redis-cli of a failed step, so that it cannot act during later steps.
     pub(crate) fn kill_abandoned_cli(&mut self) {
         if let Some(tool) = self.terminals_mut().abandoned.take() {
-            let (processes, net) = self.cli_processes_mut();
-            processes.forget(net, tool);
+            self.release(tool);
         }
     }
 
@@ -402,6 +406,7 @@ impl dyn TerminalHost<'_> + '_ {
         if let Some(terminal) = self.terminals_mut().background.take() {
             let _ = self.flush_output(terminal);
         }
+        self.terminals_mut().interactive = None;
         for terminal in std::mem::take(&mut self.terminals_mut().detached) {
             let Ok(()) = self.flush_output(terminal) else { break };
         }
@@ -426,20 +431,26 @@ impl dyn TerminalHost<'_> + '_ {
         self.terminals_mut().background.take().map_or(Ok(()), |terminal| self.finish_cli(terminal))
     }
 
-    /// Starts redis-cli from a timer and sends all of its input at once.
-    pub fn start_detached(&mut self, cli: &RedisCli) {
+    /// Starts redis-cli from a timer, and sends the input of its step at once.
+    pub fn start_detached(&mut self, cli: &RedisCli) -> RunResult {
         let job = Job::Beside(self.terminals().detached_count);
         let terminal = Terminal { job, ..self.open_terminal(cli) };
         self.terminals_mut().detached_count += 1;
         for line in &cli.stdin {
             self.type_line(terminal.cli_id, &line.text);
         }
-        self.end_input(terminal.cli_id);
+        if cli.mode == CliRunMode::Interactive {
+            self.hand_over_input(&terminal)?;
+        } else {
+            self.end_input(terminal.cli_id);
+        }
         self.terminals_mut().detached.push(terminal);
+        Ok(())
     }
 
-    /// Shows the output of timer-started processes that have exited.
+    /// Shows the output of the interactive redis-cli, and of timer-started processes that have exited.
     pub fn show_detached(&mut self) -> RunResult {
+        self.poll_interactive()?;
         // This runs after every event, so return early without allocating.
         if self.script().is_terminal_busy {
             return Ok(());
@@ -463,6 +474,14 @@ impl dyn TerminalHost<'_> + '_ {
     }
 
     fn end_detached(&mut self, mut terminal: Terminal) -> RunResult {
+        // Another redis-cli has taken the input before this one could ask its question.
+        let status = self.cli_processes().status(terminal.cli_id);
+        if terminal.cli.mode == CliRunMode::Interactive
+            && matches!(status, CliStatus::Unsupported(CliRunError::PromptAtEof(_)))
+        {
+            return self.interrupt(terminal);
+        }
+
         self.show_output(&mut terminal)?;
         self.finish_cli(terminal)
     }
@@ -506,8 +525,14 @@ impl dyn TerminalHost<'_> + '_ {
         } else {
             self.script_mut().set_cli_output(cli, output, &piped, exit_code);
         }
-        let (processes, net) = self.cli_processes_mut();
-        processes.forget(net, terminal.cli_id);
+        self.release(terminal.cli_id);
         Ok(())
+    }
+
+    /// Kills a process if it is still running, and discards its output.
+    fn release(&mut self, tool: CliId) {
+        self.terminals_mut().interactive.take_if(|interactive| interactive.id == tool);
+        let (processes, net) = self.cli_processes_mut();
+        processes.forget(net, tool);
     }
 }

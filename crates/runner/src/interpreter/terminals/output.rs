@@ -3,11 +3,26 @@
 use crate::halt::RunResult;
 use crate::interpreter::run_pipeline;
 use crate::interpreter::terminals::{OutputPosition, Terminal, TerminalHost};
-use crate::record::{Channel, Job, RecordEvent};
+use crate::record::{Channel, CliProgress, Job, RecordEvent};
+use sim_core::Time;
 use sim_engine::redis_cli::{ExitCode, TextSource};
 use sim_scenario::FilterOutput;
 
+/// Output from one source, with the time at which it was printed.
+#[derive(Clone)]
+pub(super) struct OutputPiece {
+    at: Time,
+    source: TextSource,
+    text: String,
+}
+
 impl dyn TerminalHost<'_> + '_ {
+    pub(super) fn report_cli_progress(&mut self, at: Time, job: Job, progress: CliProgress<'_>) {
+        if let Some(sink) = self.sink() {
+            sink.hooks().cli_progress(at, job, progress);
+        }
+    }
+
     /// Runs redis-cli's output through its pipeline and shows the result.
     ///
     /// Returns the exit code of the pipeline, or redis-cli's own `code` if there is no pipeline.
@@ -67,13 +82,14 @@ impl dyn TerminalHost<'_> + '_ {
     pub(super) fn print_buffered(
         &mut self,
         terminal: &mut Terminal,
-        rest: Vec<(TextSource, String)>,
+        rest: Vec<OutputPiece>,
     ) -> RunResult {
-        for (source, text) in std::mem::replace(&mut terminal.buffered, rest) {
+        for OutputPiece { at, source, text } in std::mem::replace(&mut terminal.buffered, rest) {
             if source == TextSource::Stdout && !terminal.cli.filters.is_empty() {
                 continue;
             }
             terminal.output.push_str(&text);
+            self.report_cli_progress(at, terminal.job, CliProgress::Printed);
             self.emit(match source {
                 TextSource::Stdout => RecordEvent::Output(terminal.job, Channel::Stdout, text),
                 TextSource::Stderr => RecordEvent::Output(terminal.job, Channel::Stderr, text),
@@ -96,7 +112,11 @@ impl dyn TerminalHost<'_> + '_ {
                 let unread = &chunk.text[start..];
                 if !unread.is_empty() {
                     let text = String::from_utf8_lossy(unread).into_owned();
-                    terminal.buffered.push((chunk.source, text));
+                    terminal.buffered.push(OutputPiece {
+                        at: chunk.at,
+                        source: chunk.source,
+                        text,
+                    });
                 }
                 start = 0;
             }
@@ -108,15 +128,15 @@ impl dyn TerminalHost<'_> + '_ {
 }
 
 /// Removes and returns the text after the last newline.
-fn take_partial_line(pieces: &mut Vec<(TextSource, String)>) -> Vec<(TextSource, String)> {
-    let Some(last) = pieces.iter().rposition(|(_, text)| text.contains('\n')) else {
+fn take_partial_line(pieces: &mut Vec<OutputPiece>) -> Vec<OutputPiece> {
+    let Some(last) = pieces.iter().rposition(|piece| piece.text.contains('\n')) else {
         return std::mem::take(pieces);
     };
     let mut rest = pieces.split_off(last + 1);
-    let (source, text) = &mut pieces[last];
-    let end = text.split_off(text.rfind('\n').map_or(0, |at| at + 1));
+    let OutputPiece { at, source, text } = &mut pieces[last];
+    let end = text.split_off(text.rfind('\n').map_or(0, |newline| newline + 1));
     if !end.is_empty() {
-        rest.insert(0, (*source, end));
+        rest.insert(0, OutputPiece { at: *at, source: *source, text: end });
     }
     rest
 }

@@ -23,7 +23,8 @@ use crate::plan::{InitialCluster, NodePlan, Plan, PlannedStep};
 use crate::query::{ClientQuery, QueryTarget};
 use crate::source::ByteSpan;
 use crate::step::{
-    CliRunMode, Command, LetValue, Pattern, ProcessAction, RedisCli, Step, check_name,
+    CliRunMode, Command, InputLine, LetValue, Pattern, ProcessAction, RedisCli, Step,
+    TerminalInput, check_name,
 };
 use crate::units::human_readable;
 use sim_core::text::split_args;
@@ -79,6 +80,7 @@ fn check_from(
         check.is_recorded = session_end.is_some_and(|end| index <= end);
         check.check_timing(step);
         check.track_moves(step);
+        check.current_step_is_delayed = step.after.is_some();
         check.check_connection(step, &plan.steps[index + 1..]);
 
         // Skip the checks that an earlier error would make spurious.
@@ -119,6 +121,26 @@ fn depends_on_history(step: &Step) -> bool {
             step,
             Step::Faults(_) | Step::WaitForCli(_) | Step::ExpectMessage(_) | Step::WaitMessage(..)
         )
+}
+
+/// Returns the nodes that a step of the script may start.
+fn started_nodes(plan: &Plan) -> BTreeSet<NodeNo> {
+    use ProcessAction::{Reboot, Restart, Start};
+    let mut started = BTreeSet::new();
+    for planned in &plan.steps {
+        let nodes = match &planned.step {
+            Step::Process(Start | Restart | Reboot, nodes) => nodes.as_slice(),
+            Step::Command(Command::Server(node)) | Step::RestartAt(node, _) => {
+                std::slice::from_ref(node)
+            }
+            _ => continue,
+        };
+        if planned.has_runtime_placeholders {
+            return plan.roster.all().collect();
+        }
+        started.extend(nodes);
+    }
+    started
 }
 
 /// Formats the time since the start of the run.
@@ -171,6 +193,9 @@ struct ScriptCheck<'a> {
     /// The earliest time at which the current step can start.
     earliest: Time,
     status: Vec<KnownStatus>,
+    /// The nodes that any step may start. A delayed step can be due after a later one.
+    started_by_script: BTreeSet<NodeNo>,
+    current_step_is_delayed: bool,
     /// The number of nodes in the initially formed cluster. They come first in the roster.
     formed_nodes: usize,
     /// True if the steps so far have only started nodes, which means that the state of every node
@@ -207,6 +232,8 @@ impl<'a> ScriptCheck<'a> {
             is_recorded: false,
             earliest: Time::ZERO,
             status,
+            started_by_script: started_nodes(plan),
+            current_step_is_delayed: false,
             formed_nodes,
             has_only_started_nodes: knows_workloads
                 && workloads.iter().all(|workload| !workload.started),
@@ -346,6 +373,10 @@ impl<'a> ScriptCheck<'a> {
         match &step.step {
             Step::StartWorkload(name) => self.start_workload(name, step),
             Step::Command(Command::RedisCli(cli)) => self.check_redis_cli(cli, step),
+            Step::Command(Command::Input(TerminalInput::Line(line))) => {
+                self.check_typed_command(line);
+                self.track_fatal_command(std::iter::once(&line.text));
+            }
             Step::Pattern(_) => self.check_immediate(step),
             _ => self.mark_unknown(step),
         }
@@ -360,10 +391,14 @@ impl<'a> ScriptCheck<'a> {
                     self.status[node.index()] = KnownStatus::Unknown;
                 }
             }
-            Step::RestartAt(node, _) if !step.has_runtime_placeholders => {
+            Step::RestartAt(node, _) | Step::Command(Command::Server(node))
+                if !step.has_runtime_placeholders =>
+            {
                 self.status[node.index()] = KnownStatus::Unknown;
             }
-            Step::Process(..) | Step::RestartAt(..) => self.status.fill(KnownStatus::Unknown),
+            Step::Process(..) | Step::RestartAt(..) | Step::Command(Command::Server(_)) => {
+                self.status.fill(KnownStatus::Unknown);
+            }
             Step::Pods(_) => {
                 self.status.fill(KnownStatus::Unknown);
                 self.addresses.forget();
@@ -555,25 +590,32 @@ impl<'a> ScriptCheck<'a> {
             self.errors.push(error);
         }
         if cli.is_session() {
-            self.check_typed_commands(cli);
+            for line in &cli.stdin {
+                self.check_typed_command(line);
+            }
         }
         if cli.mode == CliRunMode::Background {
             self.start_background(step);
+        }
+        if cli.mode == CliRunMode::Interactive && step.after.is_none() {
+            let message = "an interactive redis-cli needs a start time";
+            let hint =
+                "write `after 1s interactive: redis-cli …`, and its input as `after 2s > TEXT`";
+            self.errors
+                .push(Diagnostic::new(message, step.span.clone(), "expected `after`").hint(hint));
         }
 
         let typed = cli.stdin.iter().map(|line| &line.text);
         self.track_fatal_command(cli.words.iter().chain(typed));
     }
 
-    fn check_typed_commands(&mut self, cli: &RedisCli) {
-        for line in &cli.stdin {
-            let words = split_args(line.text.as_bytes()).unwrap_or_default();
-            // A leading number is a repeat count.
-            let name = words.iter().find(|word| !word.iter().all(u8::is_ascii_digit));
-            let Some(name) = name else { continue };
-            if let Err(error) = check_name(&String::from_utf8_lossy(name), line.span.clone()) {
-                self.errors.push(error);
-            }
+    fn check_typed_command(&mut self, line: &InputLine) {
+        let words = split_args(line.text.as_bytes()).unwrap_or_default();
+        // A leading number is a repeat count.
+        let name = words.iter().find(|word| !word.iter().all(u8::is_ascii_digit));
+        let Some(name) = name else { return };
+        if let Err(error) = check_name(&String::from_utf8_lossy(name), line.span.clone()) {
+            self.errors.push(error);
         }
     }
 
@@ -680,7 +722,7 @@ impl<'a> ScriptCheck<'a> {
     }
 
     fn require_any_started(&mut self, step: &PlannedStep) {
-        if self.status.iter().all(|status| *status == KnownStatus::NeverStarted) {
+        if self.roster.all().all(|node| self.is_never_started(node)) {
             let message = "no node has been started yet";
             let error =
                 Diagnostic::new(message, step.span.clone(), "this step needs a running node")
@@ -693,8 +735,15 @@ impl<'a> ScriptCheck<'a> {
         }
     }
 
+    /// Returns true if a node cannot have been started by the time that the current step runs.
+    fn is_never_started(&self, node: NodeNo) -> bool {
+        let may_start_first =
+            self.current_step_is_delayed && self.started_by_script.contains(&node);
+        self.status[node.index()] == KnownStatus::NeverStarted && !may_start_first
+    }
+
     fn require_started(&mut self, node: NodeNo, step: &PlannedStep) {
-        if self.status[node.index()] == KnownStatus::NeverStarted {
+        if self.is_never_started(node) {
             self.errors.push(self.never_started(
                 node,
                 step,

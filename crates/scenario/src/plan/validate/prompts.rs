@@ -123,9 +123,9 @@ pub(super) fn check(
         return Err(Diagnostic::new(message, step.span.clone(), label).hint(hint));
     }
 
-    // An aborted redis-cli may be killed before it prompts.
-    let is_aborted = matches!(cli.mode, CliRunMode::Aborted(_));
-    let needs_input = prompts.will_prompt && reaches_prompt && !is_aborted;
+    // An aborted redis-cli may be killed before it prompts, and an interactive one can wait.
+    let may_lack_input = matches!(cli.mode, CliRunMode::Aborted(_) | CliRunMode::Interactive);
+    let needs_input = prompts.will_prompt && reaches_prompt && !may_lack_input;
     if needs_input && cli.stdin.is_empty() {
         let (message, hint) = if cli.reads_argument() {
             (

@@ -131,7 +131,7 @@ impl ScriptCheck<'_> {
                 return Some(self.unknown_host_error(address, step));
             };
             match self.addresses.nodes.get(&SocketAddr::new(ip, port)) {
-                Some(node) if self.status[node.index()] == KnownStatus::NeverStarted => {
+                Some(node) if self.is_never_started(*node) => {
                     let error = self.never_started(*node, step, "redis-cli cannot connect");
                     let hint = error.hint.as_deref().unwrap_or_default();
                     let hint = format!("{hint}\n{INTENDED_FAILURE_HINT}");

@@ -3,7 +3,7 @@
 use crate::filters::Filter;
 use crate::node_directory::NodeDirectory;
 use crate::query::QueryTarget;
-use crate::step::text::{name, names_or_all, word};
+use crate::step::text::{format_input, name, names_or_all, word};
 use crate::step::{CliRunMode, Command, NamedHosts, RedisCli};
 use crate::units::is_digits;
 
@@ -44,6 +44,7 @@ pub(super) fn command(command: &Command, directory: &NodeDirectory) -> String {
         }
         Command::Password(password) => format!("export REDISCLI_AUTH={}", word::word(password)),
         Command::NoOp => "cd".to_owned(),
+        Command::Input(input) => format_input(input.text()),
     }
 }
 
@@ -72,6 +73,7 @@ fn redis_cli(cli: &RedisCli, directory: &NodeDirectory) -> String {
         CliRunMode::Direct(Some(node)) => format!("on {} {line}", name(node, directory)),
         CliRunMode::Aborted(requests) => format!("abort after {requests}: {line}"),
         CliRunMode::Background => format!("in background: {line}"),
+        CliRunMode::Interactive => format!("interactive: {line}"),
         CliRunMode::SameSideAsNode(node) => format!("beside {}: {line}", name(node, directory)),
     }
 }

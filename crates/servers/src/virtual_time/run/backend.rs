@@ -237,8 +237,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
     }
 
     fn spawn_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
-        self.terminal_host().start_detached(cli);
-        Ok(())
+        self.terminal_host().start_detached(cli)
     }
 
     fn background_is_running(&self) -> Option<bool> {

@@ -319,18 +319,22 @@ fn proxy_network(plan: &Plan, announced_ports: &[u16], real_ports: &[u16]) -> Pr
     let network = ProxyNetwork::new(&port_pairs);
 
     if is_slow(plan) {
-        let config = &plan.header.network;
-        let delay = Delay { low: config.latency_low, high: config.latency_high };
-        network.update_paths(|paths| delay_all_paths(paths, plan, delay));
+        network.update_paths(|paths| delay_all_paths(paths, plan));
     }
     network
 }
 
-/// Applies `delay` to every path, in both directions.
-fn delay_all_paths(paths: &mut Paths, plan: &Plan, delay: Delay) {
+/// Applies the scenario's latency to every path, in both directions.
+fn delay_all_paths(paths: &mut Paths, plan: &Plan) {
+    let config = &plan.header.network;
+    let node_delay = Delay { low: config.latency_low, high: config.latency_high };
+    let client_delay = config.client_latency.map_or(node_delay, |(low, high)| Delay { low, high });
+
     let sites: Vec<Site> = plan.roster.all().map(Site::Node).chain([Site::Clients]).collect();
     for &from in &sites {
         for &to in &sites {
+            let has_client = from == Site::Clients || to == Site::Clients;
+            let delay = if has_client { client_delay } else { node_delay };
             paths.change(from, to, |path| path.delay = delay);
         }
     }
