@@ -15,6 +15,7 @@ function drawTask({ kicker, title, stages = [], body, actions = [] }) {
   const hadFocus = $("task").contains(document.activeElement);
   $("kind").textContent = kicker;
   $("title").textContent = $("task-title").textContent = title;
+  $("task").dataset.kind = kicker;
   $("task").classList.toggle("staged", stages.length > 0);
   $("stages").replaceChildren(...stages);
   $("task-body").replaceChildren(...body);
