@@ -55,6 +55,9 @@ pub(crate) struct AttemptReview {
     pub(crate) delay: Span,
     /// The scenario that was run, without the goal.
     pub(crate) scenario: String,
+    /// The plan of the judged run, with the goal.
+    #[cfg(test)]
+    pub(crate) judged_plan: sim_scenario::plan::Plan,
 }
 
 /// The player's steps, sorted by what happens to them.
@@ -143,7 +146,7 @@ impl<'a> ChallengeAttempt<'a> {
         let (result, decided_at, settled_at) = outcome::verdict(challenge, trace, &moves);
         Ok(AttemptReview {
             result,
-            account: outcome::account(trace, &moves),
+            account: outcome::account(challenge, trace, &moves),
             decided_at,
             settled_at,
             moves,
@@ -151,6 +154,8 @@ impl<'a> ChallengeAttempt<'a> {
             first_invalid: self.first_invalid,
             delay,
             scenario: scenario_with_steps(challenge, scheduled, &[])?,
+            #[cfg(test)]
+            judged_plan: trace.plan.clone(),
         })
     }
 }

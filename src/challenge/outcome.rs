@@ -53,12 +53,18 @@ pub(super) fn verdict(
     (AttemptResult::Solved(solution), decided_at, settled_at.min(decided_at))
 }
 
-/// Describes the player's own run, whatever the verdict.
-pub(super) fn account(trace: &Trace<'_>, moves: &[(Time, String)]) -> String {
+/// Describes the player's own run, whatever the verdict. The task has described the setup already.
+pub(super) fn account(
+    challenge: &Challenge,
+    trace: &Trace<'_>,
+    moves: &[(Time, String)],
+) -> String {
     if moves.is_empty() {
         return "You made no move.".to_owned();
     }
-    summary::opening_sentences(trace, &Outage::all(trace), &DisplayNames::of(&trace.plan.roster))
+    let names = DisplayNames::of(&trace.plan.roster);
+    let starts_at = trace.started_at + challenge.starts_at;
+    summary::opening_sentences_since(trace, &Outage::all(trace), &names, starts_at)
 }
 
 /// Checks every part of the goal. If the run missed one, fails with a sentence for the player.

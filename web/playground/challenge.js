@@ -168,8 +168,8 @@ function drawChallenge() {
 const restartChallengeButton = (text, attributes) =>
   button(text, () => enqueue(() => keepMoves([], challenge.start)), attributes);
 
-// Formats a time that is relative to the zero of the viewer's clock.
-const challengeTime = (at) => element("span", { class: "challenge-time" }, `${(at / 1e6).toFixed(2)} s`);
+// Formats a time that is relative to the zero of the viewer's clock. Like the clock and the account, it truncates.
+const challengeTime = (at) => element("span", { class: "challenge-time" }, `${(Math.trunc(at / 1e4) / 100).toFixed(2)} s`);
 
 function moveList(moves) {
   const item = (move) => {

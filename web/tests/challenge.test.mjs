@@ -280,3 +280,12 @@ test("an invalid link reports the reason", async (t) => {
   await page.evaluate(() => (location.hash = "#challenge=1.pineapple"));
   await page.getByText("one of: one-kill, lost-write").waitFor();
 });
+
+test("a move has the same time in the list and in the account, which leaves out the setup", async (t) => {
+  const page = await open(t, "1.healthy-master");
+  for (const action of ["7000: Cut one way… / 7004", "Play the outcome"]) await click(page, action);
+  await page.locator("#task .verdict").waitFor();
+  const time = await page.locator(".challenge-moves .challenge-time").textContent();
+  const account = await page.locator("#task .verdict + p").textContent();
+  assert.ok(account.startsWith(`The link from 7000 to 7004 was cut at ${time}.`), `${time}: ${account}`);
+});

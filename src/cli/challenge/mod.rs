@@ -15,9 +15,10 @@ use crate::cli::new::write_new;
 use crate::cli::prompt::{ExercisePrompt, PromptExit};
 use crate::cli::terminal::width;
 use sim_analysis::report::LessonWriter;
+use sim_analysis::trace::summary::format_duration;
 use sim_core::Span;
 use sim_runner::report::{Column, shell, table};
-use sim_scenario::durations::{duration, human_readable, rounded_seconds};
+use sim_scenario::durations::{duration, human_readable};
 use sim_scenario::escape::Escaped;
 
 impl From<ChallengeError> for CliError {
@@ -109,7 +110,7 @@ fn print_verdict(
         AttemptResult::Solved(solution) => {
             writer.heading(&solution.describe(challenge.best_step_count()))?;
             for (at, text) in &solution.key_events {
-                writer.list_item(&format!("{} s: {text}", rounded_seconds(*at, 1)))?;
+                writer.list_item(&format!("{}: {text}", format_duration(*at)))?;
             }
             writer.paragraph(&review.account)?;
 

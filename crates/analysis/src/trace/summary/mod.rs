@@ -24,7 +24,7 @@ use crate::trace::operations::NodeChange::{Demoted, Started};
 use crate::trace::phases::{Outage, PhaseKind};
 use crate::trace::summary::fact::{SummaryFact, TimedFact};
 use crate::trace::{FailedSync, FailedSyncEnd, Timeline, Trace, data_loss};
-use sim_core::{Defect, SharedSort, Span};
+use sim_core::{Defect, SharedSort, Span, Time};
 use sim_engine::NodeNo;
 use sim_node::SyncFailure;
 use sim_scenario::durations::seconds;
@@ -47,24 +47,37 @@ pub fn format_duration(span: Span) -> String {
 /// responded, what became of the writes, and what is unfinished.
 #[must_use]
 pub fn opening_sentences(trace: &Trace<'_>, outages: &[Outage], names: &DisplayNames) -> String {
-    print_opening(trace, outages, &sentences::FactPrinter::new(trace, names))
+    opening_sentences_since(trace, outages, names, Time::ZERO)
+}
+
+/// Like [`opening_sentences`], but leaves out the events before `since`.
+#[must_use]
+pub fn opening_sentences_since(
+    trace: &Trace<'_>,
+    outages: &[Outage],
+    names: &DisplayNames,
+    since: Time,
+) -> String {
+    print_opening(trace, outages, &sentences::FactPrinter::new(trace, names), since)
 }
 
 /// Like [`opening_sentences`], but with the names and the time zero of `timeline`.
 #[must_use]
 pub fn opening_of_timeline(trace: &Trace<'_>, outages: &[Outage], timeline: &Timeline) -> String {
     let printer = sentences::FactPrinter::with_origin(trace, &timeline.names, timeline.time_origin);
-    print_opening(trace, outages, &printer)
+    print_opening(trace, outages, &printer, Time::ZERO)
 }
 
 fn print_opening(
     trace: &Trace<'_>,
     outages: &[Outage],
     printer: &sentences::FactPrinter<'_>,
+    since: Time,
 ) -> String {
     let conditions = initial_facts(trace);
-    let events = timed_facts(trace, outages);
+    let mut events = timed_facts(trace, outages);
     let results = final_facts(trace, outages, &events);
+    events.retain(|timed| timed.at >= since);
     let failures = failed_step_facts(trace);
     let lost_at = data_loss::time_of_losses(trace);
 
