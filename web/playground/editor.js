@@ -119,11 +119,7 @@ function showLinkFailure(error, retry) {
 $("share").addEventListener("click", shareScenario);
 async function shareScenario() {
   const address = await urlOf(TEXT.value).catch((error) => showLinkFailure(error, shareScenario));
-  if (!address) return;
-  const field = element("input", { readonly: "", value: address, "aria-label": "Link" });
-  notice("Link to this scenario: ", field);
-  field.select();
-  navigator.clipboard?.writeText(address).catch(() => {});
+  if (address) await shareLink(address, "It opens this scenario.");
 }
 TEXT.addEventListener("scroll", () => {
   $("marks").scrollTop = TEXT.scrollTop;

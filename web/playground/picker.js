@@ -10,9 +10,10 @@ import { element, find, part, setText } from "#web/viewer/dom.js";
  *
  * @typedef {object} PickerHost
  * @property {() => string | null} current Returns the URL fragment of the content that is open.
- * @property {() => { id: string, title: string }[]} work Returns the fragments and titles of the user's own or edited texts.
+ * @property {() => Work[]} work Returns the user's own or edited texts.
  * @property {(hash: string) => void} choose Receives the fragment of the chosen entry, even if it is the current one.
  *
+ * @typedef {{ id: string, title: string, text: string }} Work
  * @typedef {{ hash: string, title: string, name?: string }} Entry
  * @typedef {{ title: string, isNumbered?: boolean, entries: Entry[] }} Group
  */
@@ -65,6 +66,31 @@ function groupsOf({ lessons, challenges, scenarios }) {
     { title: "Challenges", isNumbered: true, entries: challengeEntries },
     ...scenarioGroups(scenarios),
   ];
+}
+
+/** The longest excerpt that tells two texts apart, in characters. */
+const EXCERPT_MAX = 60;
+
+/** @param {Work} work */
+const linesOf = ({ text }) => text.split("\n").map((line) => line.trim().replace(/^(["'])(.*)\1,?$/, "$2"));
+
+/**
+ * Returns the title of a text. If others have the same one, adds a line that only this text has, or else a number.
+ * @param {Work} work
+ * @param {Work[]} all
+ */
+function distinctTitle(work, all) {
+  const title = work.title || "Untitled";
+  const namesakes = all.filter((other) => (other.title || "Untitled") === title);
+  if (namesakes.length === 1) return title;
+
+  /** @param {string} line */
+  const excerpt = (line) => (line.length > EXCERPT_MAX ? `${line.slice(0, EXCERPT_MAX)}…` : line);
+  const taken = new Set(namesakes.flatMap((other) => (other === work ? [] : linesOf(other).map(excerpt))));
+  const own = linesOf(work).map(excerpt).find((line) => line && !taken.has(line));
+  // The list is ordered by last use, but a text should keep its number.
+  const number = namesakes.filter(({ id }) => id <= work.id).length;
+  return own ? `${title}: ${own}` : `${title} (${number})`;
 }
 
 /**
@@ -147,7 +173,7 @@ export class Picker {
   #ownGroup() {
     const listed = new Set(this.#groups.flatMap(({ entries }) => entries.map(({ hash }) => hash)));
     const own = this.#host.work().filter(({ id }) => !listed.has(id));
-    return { title: "Your work in this tab", entries: own.map(({ id, title }) => ({ hash: id, title: title || "Untitled" })) };
+    return { title: "Your work in this tab", entries: own.map((work) => ({ hash: work.id, title: distinctTitle(work, own) })) };
   }
 
   /** Lists the entries that match the search. */

@@ -83,8 +83,13 @@ for (const id of ["timeout", "replicas", "latency"]) {
 }
 $("server").addEventListener("change", () => changeSetting("server", $("server").value, {}));
 
-const isSeedValid = () => /^\d+$/.test($("seed").value);
+// The engine edits the scenario as standard TOML, whose integers are signed.
+const SEED_MAX = 2n ** 63n - 1n;
+const isSeedValid = () => /^\d+$/.test($("seed").value) && BigInt($("seed").value) <= SEED_MAX;
 // The field is empty or incomplete for a moment while the user types, which is not yet an error.
 $("seed").addEventListener("input", () => isSeedValid() && changeSetting("seed", String(BigInt($("seed").value)), settingAction));
-$("seed").addEventListener("change", () => isSeedValid() || refuseChange([{ message: "the seed must be a whole number, 0 or more" }]));
+$("seed").addEventListener("change", () => {
+  // The first digits may still be queued, and their change would clear the notice.
+  if (!isSeedValid()) enqueue(() => refuseChange([{ message: `the seed must be a whole number from 0 to ${SEED_MAX}` }]));
+});
 $("seed").addEventListener("blur", () => drawSettings());

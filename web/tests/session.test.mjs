@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { NATIVE, NEEDS_WASM, WASM, assertFits, axeViolations, clickAction, cluster } from "./browser.mjs";
-import { open, openPage, perform, settle, textOf } from "./browser.mjs";
+import { open, openPage, perform, settle, textOf, write } from "./browser.mjs";
 import { firstFew } from "./size.mjs";
 
 // Runs in the page. Once `sessionStorage.allowed` more requests have succeeded, all others fail in the
@@ -478,4 +478,32 @@ test("a step of the tour can be retried", async (t) => {
   await failAfter(page, 1e6);
   await retryButtons(page).click();
   await page.locator("#tour-stages .node").first().waitFor();
+});
+
+test("the picker tells apart texts with the same title", async (t) => {
+  const page = await openAt(t, "#sandbox");
+  const untitled = (...steps) => `cluster = { masters = 3, formed = true }\nscript.steps = [\n${steps.map((step) => `  "${step}",\n`).join("")}]`;
+  for (const steps of [["wait 1s"], ["kill 7000", "wait 1s"], ["pause 7001", "wait 1s"]]) await write(page, untitled(...steps));
+  await idle(page);
+  await page.locator("#pick").click();
+  const titles = await page.locator("#catalogue section", { hasText: "Your work in this tab" }).locator("a").allTextContents();
+  assert.match(titles.join("; "), /^Untitled: pause 7001; Untitled: kill 7000; Untitled \(\d\)$/);
+});
+
+test("Share reports whether it has copied the link, and a huge seed gets the limit", async (t) => {
+  const page = await openAt(t, "#sandbox");
+  await show(page, "script");
+  for (const [isAllowed, report] of [[true, "Link copied."], [false, "Copy this link:"]]) {
+    await page.evaluate((isAllowed) => {
+      navigator.clipboard.writeText = async (text) => (isAllowed ? (window.copied = text) : Promise.reject(new Error("denied")));
+    }, isAllowed);
+    await page.locator("#share").press("Enter");
+    await page.locator("#notice").getByText(report).waitFor();
+    assert.equal(await page.locator("#notice input").inputValue(), await page.evaluate(() => window.copied));
+  }
+
+  await typeSeed(page, "9223372036854775807");
+  assert.match(await textOf(page), /seed = 9223372036854775807/);
+  await typeSeed(page, "9223372036854775808");
+  assert.match(await noticeOf(page), /the seed must be a whole number from 0 to 9223372036854775807/);
 });
