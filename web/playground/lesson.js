@@ -130,11 +130,11 @@ const choiceButtons = (choices, update) =>
 const verdictParagraph = ({ isRight, text }) =>
   paragraph(text, { class: `verdict ${isRight ? "good" : "bad"}`, role: "status" });
 
-// Returns true if the answer is right, or null if the engine could not check it.
+// Returns the engine's verdict on an answer, or null if it could not check it.
 async function gradeAnswer(question, answer) {
   const graded = lesson;
-  const { right, mistakes } = await ENGINE.ask({ ask: "answer", lesson: graded.name, question, answer });
-  if (!mistakes) return right;
+  const { mistakes, ...grade } = await ENGINE.ask({ ask: "answer", lesson: graded.name, question, answer });
+  if (!mistakes) return grade;
   graded.problem = `Your answer could not be checked: ${mistakes[0].message}. Choose it again to retry.`;
   return null;
 }
@@ -148,9 +148,9 @@ function predictView({ isIntroduced }) {
     return { body: [paragraph(lesson.begin)], actions: [next] };
   }
   const choices = choiceButtons(lesson.predict.choices, async (progress, answer) => {
-    const isRight = await gradeAnswer("predict", answer);
-    if (isRight === null) return;
-    progress.guess = { answer, isRight };
+    const grade = await gradeAnswer("predict", answer);
+    if (!grade) return;
+    progress.guess = { answer, isRight: grade.right };
     await enterStage("Observe");
   });
   const question = paragraph(lesson.predict.text, { class: "question" });
@@ -232,9 +232,12 @@ function checkView() {
   const { text, typed, choices } = lesson.check;
   const verdict = currentVerdict();
   const body = [typed ? paragraph(text, { class: "question" }) : clickableParagraph(text)];
+  // A small panel needs its room for the explanation.
+  if (verdict?.why && isCompact()) body.pop();
   if (verdict) body.push(verdictParagraph(verdict));
   if (verdict?.account) body.push(paragraph(verdict.account), replayOffer(verdict.mark.text));
-  if (verdict?.isRight) return { body, actions: [nextLessonButton(), stageButton("Explore further", "Explore")] };
+  if (verdict?.why) body.push(paragraph(verdict.why, { class: "answer" }));
+  if (verdict?.isRight || verdict?.why) return { body, actions: [nextLessonButton(), stageButton("Explore further", "Explore")] };
   if (!typed) {
     const { without } = lesson.check;
     const rule = without.length ? ` Do not use these steps: ${without.join(", ")}.` : "";
@@ -242,10 +245,10 @@ function checkView() {
     return { body, actions: [button("Check my solution", () => queue.then(checkGoal), PRIMARY), startOverButton()] };
   }
   const answer = async (progress, choice) => {
-    const right = await gradeAnswer("check", choice);
-    if (right === null) return void (progress.verdict = null);
-    const verdict = right ? `Correct: ${choice}.` : `It is not “${choice}”. Try again.`;
-    progress.verdict = { isRight: right, text: verdict };
+    const grade = await gradeAnswer("check", choice);
+    if (!grade) return void (progress.verdict = null);
+    const verdict = `${grade.right ? "Correct" : "Not quite. The answer is"}: ${grade.answer}.`;
+    progress.verdict = { isRight: grade.right, text: verdict, why: grade.why };
   };
   return { body: [...body, choiceButtons(choices, answer)] };
 }

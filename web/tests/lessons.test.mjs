@@ -164,6 +164,7 @@ async function takeLesson(page, number, { guess, shows, check, explored }) {
     await verify(page);
   } else {
     await click(page, taskButton(page, check));
+    assert.ok(await page.locator("#task .answer").isVisible(), `lesson ${number} should give a reason`);
   }
   assert.match(await page.locator("#task .verdict").textContent(), /^(Goal reached|Correct)/, `lesson ${number}`);
   await click(page, taskButton(page, "Explore further"));
@@ -185,6 +186,13 @@ for (const [screen, options] of Object.entries({ "a laptop": LAPTOP, "a phone": 
     await page.locator("#kind").getByText(next).waitFor();
   });
 }
+
+test("a wrong answer to a check gets the right one, with its reason", async (t) => {
+  const page = await open(t, `${NATIVE}#lesson=11`, { ...PHONE, viewport: { width: 390, height: 664 }, reducedMotion: "reduce" });
+  await perform(page, "Check");
+  await click(page, taskButton(page, "no"));
+  assert.match(await taskText(page), /^Not quite\. The answer is: yes\.7000 applies a write and replies OK before WAIT starts/);
+});
 
 test("the nodes, the sentence and the input fit beside a keyboard and in landscape", async (t) => {
   const page = await open(t, `${NATIVE}#lesson=2`, { ...PHONE, reducedMotion: "reduce" });

@@ -212,7 +212,7 @@ fn prompt_for_answer(question: &QuizQuestion, writer: &mut LessonWriter<'_>) -> 
     Ok(String::new())
 }
 
-/// Prints the correct answer, and whether the user gave it.
+/// Prints the correct answer with its reason, and whether the user gave it.
 fn reveal_answer(
     question: &QuizQuestion,
     answer: &str,
@@ -225,7 +225,11 @@ fn reveal_answer(
     } else {
         "Not quite. The answer is"
     };
-    writer.paragraph(&format!("{verdict}: {}", question.answer))
+    writer.paragraph(&format!("{verdict}: {}", question.answer))?;
+    if !question.explanation.is_empty() {
+        writer.paragraph(&question.explanation)?;
+    }
+    Ok(())
 }
 
 fn export(found: &LoadedLesson, file: &Path, out: &mut dyn io::Write) -> CliResult {

@@ -52,6 +52,8 @@ pub(crate) struct CheckTable {
     pub(crate) choices: Option<Vec<Located<String>>>,
     /// The correct answer. Omit it for a goal.
     pub(crate) answer: Option<Located<String>>,
+    /// The explanation of the correct answer. It is shown once the learner has answered.
+    pub(crate) why: Option<Located<String>>,
     /// Steps that verify the goal, usually `expect …`. They run after the learner's script.
     pub(crate) steps: Option<Vec<Located<String>>>,
     /// Steps that the learner may not use, identified by their first words, for example `kill`.

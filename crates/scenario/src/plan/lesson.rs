@@ -34,6 +34,8 @@ pub struct QuizQuestion {
     /// The answers to choose from. If empty, the learner types the answer.
     pub choices: Vec<String>,
     pub answer: String,
+    /// The reason for the answer of a check, or empty. A prediction has [`Lesson::answer`] instead.
+    pub explanation: String,
 }
 
 /// The final check of a lesson.
@@ -250,6 +252,7 @@ fn read_question(
         text: question.value.trim().to_owned(),
         choices: texts(choices),
         answer: answer.value.clone(),
+        explanation: String::new(),
     }
 }
 
@@ -269,9 +272,15 @@ fn read_check(
                 reader.report(error.hint("replace `answer` with `steps`, or remove those keys"));
             }
             let question = read_question(&table.question, table.choices.as_ref(), answer, reader);
-            Some(Check::Question(question))
+            let explanation = trimmed_or_empty(&table.why);
+            Some(Check::Question(QuizQuestion { explanation, ..question }))
         }
         (None, Some(steps)) => {
+            if let Some(why) = &table.why {
+                let message = "`why` only applies to a question";
+                let error = Diagnostic::new(message, why.span.clone(), "this check is a goal");
+                reader.report(error.hint("remove `why`: a goal is explained by the learner's run"));
+            }
             check_forbidden_steps(table, reader);
             Some(Check::Goal(Goal {
                 text: table.question.value.trim().to_owned(),

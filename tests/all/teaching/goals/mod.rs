@@ -225,6 +225,7 @@ fn an_invalid_goal_is_a_located_error() {
         ("replaced = \"7000\"", "replaced = \"7009\"", "unknown node in `check`"),
         ("\"shutdown\"", "\"shutdwn\"", "did you mean `shutdown`?"),
         ("steps    = []", "answer = \"yes\"", "only apply to a goal"),
+        ("steps    = []", "steps = []\nwhy = \"So.\"", "only applies to a question"),
     ];
     for (old, new, message) in edits {
         let text = text.replace(old, new);
