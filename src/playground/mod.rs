@@ -26,6 +26,7 @@ use crate::built_in::{BuiltIn, GLOSSARY, LessonStatistics};
 use crate::page;
 use crate::playground::error::PageError;
 use crate::playground::integer::JsInteger;
+use crate::playground::messages::causes::ChainEnd;
 use crate::playground::tradeoff::Disturbances;
 use crate::tradeoff::{RUNS_MAX, TradeoffSample};
 use sim_analysis::lesson::{self, GoalResult, prepare_statistic};
@@ -52,8 +53,10 @@ enum PageRequest {
     Run { name: String, text: String },
     /// Returns the bus messages around a time, or only those of one node.
     Messages { text: String, at: JsInteger, node: Option<u32> },
-    /// Returns the messages that led to the `effect` of a caption, whose step ends at `at`.
+    /// Returns what led to the `effect` of a caption, whose step ends at `at`.
     Causes { text: String, at: JsInteger, effect: usize },
+    /// Returns what led to a bus message, which has been sent by `at`.
+    MessageCauses { text: String, at: JsInteger, message: u64 },
     /// Returns the scenario of the sandbox. The servers of an empty one do not form a cluster yet.
     Sandbox {
         #[serde(default)]
@@ -152,7 +155,10 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
             to_json(&messages::window(&text, Time(at.0), node.map(NodeNo))?)
         }
         PageRequest::Causes { text, at, effect } => {
-            to_json(&messages::causes::chain(&text, Time(at.0), effect)?)
+            to_json(&messages::causes::chain(&text, Time(at.0), ChainEnd::Effect(effect))?)
+        }
+        PageRequest::MessageCauses { text, at, message } => {
+            to_json(&messages::causes::chain(&text, Time(at.0), ChainEnd::Message(message))?)
         }
         PageRequest::Sandbox { empty } => {
             to_json(&json!({ "text": if empty { EMPTY_SANDBOX } else { SANDBOX } }))
@@ -182,7 +188,8 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
                     return Err(vec![PageError::plain("this lesson has no check question")]);
                 }
             };
-            to_json(&json!({ "right": asked.is_correct(&answer), "answer": asked.answer }))
+            let right = asked.is_correct(&answer);
+            to_json(&json!({ "right": right, "answer": asked.answer, "why": asked.explanation }))
         }
         PageRequest::Judge { lesson, text } => to_json(&check_goal(&lesson, &text)?),
         PageRequest::Tradeoff { under } => to_json(&tradeoff::outline(under)),
@@ -315,5 +322,7 @@ fn extend_statistic(
     Ok(json!({ "says": prepared.sentence(&values), "values": values }))
 }
 
+#[cfg(test)]
+mod judged_run_tests;
 #[cfg(test)]
 mod tests;

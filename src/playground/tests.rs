@@ -20,6 +20,20 @@ fn act(text: &str, at: u64, step: &str, duration: u64) -> Value {
 }
 
 #[test]
+fn every_check_question_gives_a_reason_for_any_answer() {
+    for name in BuiltIn::lessons().map(|lesson| lesson.name()) {
+        let Some(Check::Question(question)) = lesson_named(&name).unwrap().1.check else {
+            continue;
+        };
+        for answer in &question.choices {
+            let request =
+                json!({ "ask": "answer", "lesson": name, "question": "check", "answer": answer });
+            assert!(ask(&request)["why"].as_str().unwrap().ends_with('.'), "{name}");
+        }
+    }
+}
+
+#[test]
 fn action_is_inserted_in_time_order() {
     let later = text(&act(TEXT, 9_000_000, "kill 7000", 60_000_000));
     let both = text(&act(&later, 2_500_001, "redis-cli -p 7001 get \"b\"", 69_000_000));

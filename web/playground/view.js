@@ -67,7 +67,7 @@ function showResult() {
     // A fast forward passes many windows of messages, and draws none of them.
     messages: (at, chosen) =>
       fastForward ? null : messageFeed.windowAt({ text: runText, at, nodes: runResult.page.nodes.length, chosen }),
-    causes: (effect, at) => ENGINE.ask({ ask: "causes", text: runText, at, effect }),
+    causes: (request) => ENGINE.ask({ ...request, text: runText }),
     presentation: (isPresentation) => document.body.classList.toggle("presentation", isPresentation),
     actions: (node) => (restrictions?.actions ?? actionsFor)(node),
     toggleLink,

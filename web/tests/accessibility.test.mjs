@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { axeViolations, cluster, headline, nodeButton, open, perform, settle, withTool, write } from "./browser.mjs";
+import { NATIVE, axeViolations, cluster, headline, nodeButton, open, perform, settle, withTool, write } from "./browser.mjs";
 
 const SCREENS = {
   "a laptop": { viewport: { width: 1280, height: 800 } },
@@ -98,4 +98,23 @@ test("presentation mode enlarges captions and flags", async (t) => {
   assert.equal(cut, 0);
   await page.keyboard.press("h");
   assert.ok((await sizeOf(".what")) < 800 / 16);
+});
+
+test("after a kill by keyboard, Space runs and stops the clock, and Enter opens the node", async (t) => {
+  const page = await open(t, `${NATIVE}#sandbox`, { reducedMotion: "reduce" });
+  const inspector = cluster(page).locator(".inspector");
+  await nodeButton(page, "7000").press("Enter");
+  await inspector.getByRole("button", { name: "Kill", exact: true }).press("Enter");
+  await settle(page);
+  for (const label of ["Stop", "Run"]) {
+    await page.keyboard.press("Space");
+    await page.locator("#live").getByText(label).waitFor();
+    assert.ok(await inspector.isHidden());
+  }
+  await page.keyboard.press("Enter");
+  assert.equal(await inspector.locator("h2 b").textContent(), "7000");
+
+  // A node that the user has tabbed to is an ordinary button.
+  for (const key of ["Escape", "Tab", "Space"]) await page.keyboard.press(key);
+  await inspector.waitFor();
 });

@@ -1,7 +1,7 @@
 // Connects the buttons, the keyboard, the slider and the timeline to the viewer.
 
 import { find, isPresentation, part } from "#web/viewer/dom.js";
-import { isFocusFromPointer } from "#web/viewer/pointer.js";
+import { isFocusFromPointer, isFocusReturnedToNode } from "#web/viewer/pointer.js";
 
 /** @import { Viewer } from "./viewer.js" */
 
@@ -74,6 +74,8 @@ const KEYS = {
 function needsKey(focused, key) {
   if (key === "Escape") return !isPresentation() || focused.closest(".inspector, .message-sheet") !== null;
   if (key === " " && focused.matches("input[type=range]")) return false;
+  // After an action in a node's menu, the user wants to stop or run the clock. Enter opens the node again.
+  if (key === " " && focused.matches(".node-button") && isFocusReturnedToNode()) return false;
   // A click leaves the focus on a button, but only a keyboard user means to press it with the space bar.
   if (key === " " && focused.matches("button, summary, input[type=checkbox]")) return !isFocusFromPointer();
   return focused.matches("select, textarea, input:not(#time)");

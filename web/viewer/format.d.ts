@@ -207,10 +207,11 @@ export interface MessageWindow {
   messages: BusMessage[];
 }
 
-/** A link of the playground's reply to a `causes` request. It has either a message or a text. */
+/** A link of the playground's reply to a `causes` request. It has either a message with a reason, or a text. */
 export interface CauseLink {
   at: number;
   message?: BusMessage;
+  reason?: string;
   text?: string;
   causes: number[];
 }

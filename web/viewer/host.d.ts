@@ -22,8 +22,8 @@ export interface Host {
   chosen(name: string): boolean;
   /** Returns the bus messages around a time. If they are not known yet, the host calls `redraw` once they are. */
   messages(at: number, chosen: number | null): MessageWindow | null;
-  /** Returns the causes of the `effect` of a step that ends at `at`. The reply to a failed request has no links. */
-  causes(effect: number, at: number): Promise<{ links?: CauseLink[] }>;
+  /** Sends a `causes` or `message-causes` request for the displayed run. The reply to a failed one has no links. */
+  causes(request: object): Promise<{ links?: CauseLink[] }>;
   actions(node: NodeState & { others: string[] }): Action[];
   /** Called after a drag between two nodes. */
   toggleLink(one: string, other: string, isCut: boolean): void;

@@ -28,6 +28,14 @@ function effects(receiver, { at, changes }) {
   return changes.length ? changes : [`No flag, report, role or epoch changes on ${receiver}.`];
 }
 
+/**
+ * Returns the gossip with the flagged nodes first. The packet has them last, where a small sheet would hide them.
+ * @param {BusMessage} message
+ */
+function suspectsFirst({ gossip, suspects }) {
+  return gossip.toSorted(([one], [other]) => Number(suspects.includes(other)) - Number(suspects.includes(one)));
+}
+
 /** @param {[node: string, flags: string]} entry */
 function gossipItem([node, flags]) {
   const all = flags.split(",");
@@ -61,7 +69,8 @@ export class MessageSheet {
   draw(state, message, cause) {
     const { root } = this;
     root.hidden = !message && !cause;
-    part(root, ".contents").hidden = !message;
+    part(root, ".changes").hidden = !message;
+    part(root, ".statements").hidden = !message;
     part(root, ".gossip").hidden = !message || !HEARTBEATS.includes(message.kind);
     if (!message) {
       setText(part(root, "h2 b"), cause?.text ?? "");
@@ -79,7 +88,7 @@ export class MessageSheet {
     part(root, ".claims").replaceChildren(...items(message.claims));
 
     setText(part(root, ".gossip h3"), `Gossip: how ${sender} sees other nodes`);
-    const entries = message.gossip.length ? message.gossip.map(gossipItem) : items(["There are no entries."]);
+    const entries = message.gossip.length ? suspectsFirst(message).map(gossipItem) : items(["There are no entries."]);
     part(root, ".gossip ul").replaceChildren(...entries);
   }
 }

@@ -10,6 +10,7 @@
  * @typedef {object} PointerState
  * @property {Press | null} accepted The last press that became a click.
  * @property {boolean} hasMovedFocus
+ * @property {boolean} hasReturnedToNode True from the closing of a node's sheet until the user tabs on.
  */
 
 const DOUBLE_PRESS_MS = 500;
@@ -21,10 +22,17 @@ const CONTROLS = "a, button, select, summary, input[type=range]";
 // The playground and the viewer in its frame share the state, because the first press can uncover the other document.
 const STATE = Symbol.for("pointer state");
 const outermost = /** @type {{ [STATE]?: PointerState }} */ (frameElement?.ownerDocument ?? document);
-const state = (outermost[STATE] ??= { accepted: null, hasMovedFocus: false });
+const state = (outermost[STATE] ??= { accepted: null, hasMovedFocus: false, hasReturnedToNode: false });
 
 /** Returns true if the focus is where a click or a tap has left it, and so the user has not chosen it by keyboard. */
 export const isFocusFromPointer = () => state.hasMovedFocus;
+
+/** Returns true if a node has the focus only because its sheet has closed. */
+export const isFocusReturnedToNode = () => state.hasReturnedToNode;
+
+export function noteFocusReturnedToNode() {
+  state.hasReturnedToNode = true;
+}
 
 /**
  * @param {PointerEvent} event
@@ -101,6 +109,7 @@ export function watchPointer() {
   /** @param {KeyboardEvent} event */
   function onKeyDown({ key }) {
     if (key === "Tab" || key === "Enter") state.hasMovedFocus = false;
+    if (key === "Tab") state.hasReturnedToNode = false;
   }
 
   const first = { capture: true };

@@ -7,6 +7,7 @@ import { logLines } from "#web/viewer/log.js";
 import { MATRIX_MAX, drawMatrix } from "#web/viewer/matrix.js";
 import { MessageList } from "#web/viewer/message-list.js";
 import { MessageSheet } from "#web/viewer/message-sheet.js";
+import { noteFocusReturnedToNode } from "#web/viewer/pointer.js";
 import { Stage } from "#web/viewer/stage.js";
 import { State } from "#web/viewer/state.js";
 import { elapsedText } from "#web/viewer/util.js";
@@ -51,7 +52,12 @@ export class RunView {
     const pause = () => viewer.isPlaying() && host?.toggle();
     this.messageList = new MessageList(part(box, ".recent"), { open, pause });
     /** @type {CauseTrail} */
-    this.causes = new CauseTrail(box, host, { pause, signal, show: (link, isFirst) => this.showCause(link, isFirst) });
+    this.causes = new CauseTrail(box, host, {
+      pause,
+      signal,
+      redraw: () => viewer.redraw(),
+      show: (link, isFirst) => this.showCause(link, isFirst),
+    });
     if (host) {
       this.stage.onDrag(
         (from, to) => host.toggleLink(run.name(from), run.name(to), !this.state.network.connects(from, to)),
@@ -98,6 +104,7 @@ export class RunView {
     if (node === this.chosen && !this.hasMessageSheet()) return;
     if (this.chosen !== null && this.inspector.root.contains(document.activeElement)) {
       this.stage.buttons.get(this.chosen)?.focus({ preventScroll: true });
+      noteFocusReturnedToNode();
     }
     const isAnswer = node !== null && this.viewer.host?.chosen(this.run.name(node));
     this.chosen = isAnswer ? null : node;
@@ -109,9 +116,10 @@ export class RunView {
   /** @param {BusMessage} message */
   openMessage(message) {
     this.opened = message;
-    this.causes.close();
+    this.causes.startAt(message);
     this.opener = document.activeElement;
     this.viewer.redraw();
+    this.messageSheet.root.scrollTop = 0;
     this.messageSheet.root.focus({ preventScroll: true });
   }
 
@@ -123,7 +131,7 @@ export class RunView {
   showCause(link, isFirst) {
     const { viewer, messageSheet, causes } = this;
     this.opened = link.message ?? null;
-    this.opener = causes.button;
+    if (isFirst) this.opener = causes.button;
     if (isFirst) viewer.redraw();
     else viewer.go(viewer.stops.momentAt(Math.max(link.at, this.run.data.zero)));
     messageSheet.root.scrollTop = 0;
@@ -138,7 +146,11 @@ export class RunView {
     this.opened = null;
     this.causes.close();
     this.viewer.redraw();
+
+    // A chain of causes moves the clock, after which the opener may be gone.
+    const fallback = this.chosen === null ? part(this.box, ".what") : this.inspector.root;
     if (this.opener instanceof HTMLElement) this.opener.focus({ preventScroll: true });
+    if (document.activeElement !== this.opener || this.opener === document.body) fallback.focus({ preventScroll: true });
   }
 
   drawSheets() {

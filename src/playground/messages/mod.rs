@@ -3,7 +3,11 @@
 
 pub(super) mod causes;
 mod changes;
+mod origin;
 mod recorder;
+#[cfg(test)]
+mod tests;
+mod trigger;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

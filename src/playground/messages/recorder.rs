@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use crate::playground::messages::PeerNames;
 use crate::playground::messages::changes::ReceivedMessage;
-use sim_analysis::trace::InFlight;
+use crate::playground::messages::trigger::{Trigger, TriggerTracker};
 use sim_analysis::trace::format::DisplayNames;
 use sim_analysis::trace::formatter::EventFormatter;
+use sim_analysis::trace::{InFlight, TraceEvent};
 use sim_core::{Defects, EventId, Ids, NodeIx, SlotSet, Time};
 use sim_engine::{NodeNo, Observer, RecordPayload, Site, Subscription, View, WorldRecord};
-use sim_node::{Body, Epoch, Flags, GossipSection, MessageType, Notice, Packet};
+use sim_node::{Body, Epoch, Flags, GossipSection, LinkId, MessageType, Notice, Packet};
 use sim_scenario::NodeDirectory;
 use sim_scenario::plan::Plan;
 
@@ -30,7 +31,10 @@ pub(super) struct BusMessage {
     pub(super) to: NodeNo,
     pub(super) sent: Time,
     pub(super) status: DeliveryStatus,
+    pub(super) trigger: Trigger,
     pub(super) flags: Flags,
+    /// True if the sender has paused writes for a manual failover.
+    pub(super) is_paused: bool,
     pub(super) master: Option<NodeIx>,
     pub(super) current_epoch: Epoch,
     pub(super) config_epoch: Epoch,
@@ -97,8 +101,17 @@ pub(super) struct MessageRecorder {
     last_sent: Vec<RecentMessages>,
     last_read: Vec<RecentMessages>,
     open: Vec<Option<OpenMessage>>,
-    /// The message that caused a node's notices in each event, if this is recorded.
-    handled: Option<BTreeMap<(NodeNo, EventId), SharedMessage>>,
+    causes: Option<CauseRecords>,
+}
+
+/// The records that only a chain of causes needs.
+#[derive(Default)]
+struct CauseRecords {
+    triggers: TriggerTracker,
+    /// The message that caused a node's notices in each event.
+    handled: BTreeMap<(NodeNo, EventId), SharedMessage>,
+    wanted_id: Option<u64>,
+    wanted: Option<SharedMessage>,
 }
 
 impl MessageRecorder {
@@ -118,25 +131,30 @@ impl MessageRecorder {
             last_sent: vec![RecentMessages::default(); plan.nodes.len()],
             last_read: vec![RecentMessages::default(); plan.nodes.len()],
             open: plan.nodes.iter().map(|_| None).collect(),
-            handled: None,
+            causes: None,
         }
     }
 
-    /// Records the messages that cause a notice in a run that ends at `until`.
-    pub(super) fn keeping_causes(plan: &Plan, until: Time) -> MessageRecorder {
+    /// Records the messages that cause a notice in a run that ends at `until`, the one with
+    /// `wanted_id`, and those that they respond to.
+    pub(super) fn keeping_causes(
+        plan: &Plan,
+        until: Time,
+        wanted_id: Option<u64>,
+    ) -> MessageRecorder {
         MessageRecorder {
-            handled: Some(BTreeMap::new()),
+            causes: Some(CauseRecords { wanted_id, ..CauseRecords::default() }),
             ..MessageRecorder::new(plan, until, None)
         }
     }
 
-    /// Returns the message that caused a node's notices in an event.
-    pub(super) fn message_handled_in(
-        &self,
-        node: NodeNo,
-        event: EventId,
-    ) -> Option<&SharedMessage> {
-        self.handled.as_ref()?.get(&(node, event))
+    /// Returns the message that a node was handling in an event.
+    pub(super) fn message_behind(&self, event: &TraceEvent) -> Option<&SharedMessage> {
+        self.causes.as_ref()?.handled.get(&(event.kind.node()?, event.event))
+    }
+
+    pub(super) fn wanted(&self) -> Option<&SharedMessage> {
+        self.causes.as_ref()?.wanted.as_ref()
     }
 
     pub(super) fn peer_names<'a>(&'a self, ids: &'a Ids) -> PeerNames<'a> {
@@ -165,6 +183,7 @@ impl MessageRecorder {
         at: Time,
         from: NodeNo,
         to: NodeNo,
+        link: LinkId,
         packet: &Packet,
     ) -> Option<SharedMessage> {
         // Publications take no part in the protocol, and a workload can send very many.
@@ -177,6 +196,10 @@ impl MessageRecorder {
             return None;
         }
 
+        let trigger = match &mut self.causes {
+            Some(causes) => causes.triggers.send(from, link, packet.kind),
+            None => Trigger::Initiative,
+        };
         let message = Rc::new(RefCell::new(BusMessage {
             id,
             kind: packet.kind,
@@ -184,7 +207,9 @@ impl MessageRecorder {
             to,
             sent: at,
             status: DeliveryStatus::Pending,
+            trigger,
             flags: packet.flags,
+            is_paused: packet.paused,
             master: packet.replica_of,
             current_epoch: packet.current_epoch,
             config_epoch: packet.config_epoch,
@@ -193,6 +218,9 @@ impl MessageRecorder {
             body: packet.body.clone(),
             changes: Vec::new(),
         }));
+        if let Some(causes) = self.causes.as_mut().filter(|causes| causes.wanted_id == Some(id)) {
+            causes.wanted = Some(Rc::clone(&message));
+        }
         if at < self.from {
             self.last_sent[from.index()].add(at, &message);
         } else {
@@ -238,14 +266,15 @@ impl MessageRecorder {
 
 impl Observer for MessageRecorder {
     fn subscription(&self) -> Subscription {
-        Subscription { packets: true, disk: true, ..View::FULL_SUBSCRIPTION }
+        let links = self.causes.is_some();
+        Subscription { packets: true, disk: true, links, ..View::FULL_SUBSCRIPTION }
     }
 
     fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
         self.view.apply(&record.payload);
         match record.payload {
             RecordPayload::Sent { link, from, to: Some(Site::Node(to)), packet } => {
-                if let Some(message) = self.send(record.at, from, to, packet) {
+                if let Some(message) = self.send(record.at, from, to, link, packet) {
                     self.in_flight.send(link, record.event, packet.kind, message);
                 }
             }
@@ -257,7 +286,18 @@ impl Observer for MessageRecorder {
             RecordPayload::Delivered { link, to, packet, .. } => {
                 self.close(to, ids);
                 if let Some(message) = self.in_flight.deliver(link, record.cause, packet.kind) {
+                    if let Some(causes) = &mut self.causes {
+                        causes.triggers.read(to, link, &message);
+                    }
                     self.read(to, message, record);
+                }
+            }
+            // A formed cluster gets its links from outside, without a first PING.
+            RecordPayload::LinkUp { link, from, to: Some(Site::Node(to)) }
+                if record.cause != EventId::EXTERNAL =>
+            {
+                if let Some(causes) = &mut self.causes {
+                    causes.triggers.connected(record.at, from, to, link);
                 }
             }
             RecordPayload::ConfigSaved { node, duration, .. } => {
@@ -275,8 +315,8 @@ impl Observer for MessageRecorder {
                 let Some(open) = self.open_message(node, record) else { return };
                 open.notices.push(notice);
                 let message = Rc::clone(&open.message);
-                if let Some(handled) = &mut self.handled {
-                    handled.insert((node, record.event), message);
+                if let Some(causes) = &mut self.causes {
+                    causes.handled.insert((node, record.event), message);
                 }
             }
             _ => {}
