@@ -16,9 +16,11 @@ const WAIT_MAX: Span = Span::secs(600);
 #[derive(Debug, Serialize)]
 #[serde(tag = "is", rename_all = "kebab-case")]
 pub(super) enum TypedInput {
-    /// Input for the open redis-cli, or a command that may still need the selected node's address.
-    /// `is_interactive` is true for a command line of redis-cli that can prompt or run for long.
-    Command { text: String, is_interactive: bool },
+    /// Input for the open redis-cli, or else a command for the selected node.
+    Command { text: String },
+    /// A command line of redis-cli. If it has no address, it connects to the selected node.
+    /// `is_interactive` is true if it can prompt or run for long.
+    Program { text: String, has_address: bool, is_interactive: bool },
     /// A step to add to the script.
     Step { text: String, has_output: bool },
     /// A wait, which only advances the page's clock.
@@ -27,7 +29,7 @@ pub(super) enum TypedInput {
 
 impl TypedInput {
     fn command(text: &str) -> TypedInput {
-        TypedInput::Command { text: text.to_owned(), is_interactive: false }
+        TypedInput::Command { text: text.to_owned() }
     }
 }
 
@@ -46,6 +48,10 @@ pub(super) fn interpret(text: &str, line: &str) -> Result<TypedInput, PageErrors
 
     let Some(step) = parse(line, context) else {
         // Adding an invalid step reports its error, and the server rejects an invalid command.
+        if line.starts_with("redis-cli ") {
+            let text = line.to_owned();
+            return Ok(TypedInput::Program { text, has_address: false, is_interactive: false });
+        }
         if !starts_like_step(line) {
             return Ok(TypedInput::command(line));
         }
@@ -55,13 +61,18 @@ pub(super) fn interpret(text: &str, line: &str) -> Result<TypedInput, PageErrors
     };
 
     match step {
-        Step::Command(Command::RedisCli(cli))
-            if matches!(cli.mode, CliRunMode::Foreground | CliRunMode::Direct(None))
-                && cli.targets.is_none() =>
-        {
+        Step::Command(Command::RedisCli(cli)) if cli.mode == CliRunMode::Foreground => {
+            let has_address = cli.is_cluster_manager()
+                || cli.hosts.container.is_some()
+                || ["-h", "-p", "-u"].iter().any(|option| cli.option_value(option).is_some());
             let is_interactive =
                 cli.is_session() || cli.is_cluster_manager() || cli.reads_argument();
-            Ok(TypedInput::Command { text: line.to_owned(), is_interactive })
+            Ok(TypedInput::Program { text: line.to_owned(), has_address, is_interactive })
+        }
+        Step::Command(Command::RedisCli(cli))
+            if cli.mode == CliRunMode::Direct(None) && cli.targets.is_none() =>
+        {
+            Ok(TypedInput::command(line))
         }
         // A script ignores `exit` and `echo`, but redis-cli has such commands too.
         Step::Command(Command::NoOp) if !starts_like_step(line) => Ok(TypedInput::command(line)),

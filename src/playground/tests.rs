@@ -122,17 +122,22 @@ fn typed_line_is_classified_by_the_step_parser() {
     for line in ["$ redis-server 7009/redis.conf", "vi 7000/redis.conf", "mkdir 7009"] {
         assert_eq!(interpret(line)["has_output"], true, "{line}");
     }
-    for (line, text, is_interactive) in [
-        ("$ redis-cli -c -p 7000", "redis-cli -c -p 7000", true),
-        ("redis-cli --cluster fix 127.0.0.1:7000", "redis-cli --cluster fix 127.0.0.1:7000", true),
-        ("redis-cli -p 7000 ping", "redis-cli -p 7000 ping", false),
-        ("127.0.0.1:7000> get b", "get b", false),
-        ("> 10", "10", false),
-        ("exit", "exit", false),
-        ("echo hi", "echo hi", false),
+    for (line, has_address, is_interactive) in [
+        ("$ redis-cli -c -p 7000", true, true),
+        ("src/redis-trib.rb fix 127.0.0.1:7000", true, true),
+        ("valkey-cli -h 127.0.0.1 -p 7000 ping", true, false),
+        ("redis-cli -c", false, true),
     ] {
-        let expected = json!({ "is": "command", "text": text, "is_interactive": is_interactive });
-        assert_eq!(interpret(line), expected);
+        let input = interpret(line);
+        assert_eq!(
+            [&input["has_address"], &input["is_interactive"]],
+            [has_address, is_interactive]
+        );
+    }
+    for (line, text) in
+        [("127.0.0.1:7000> get b", "get b"), ("> 10", "10"), ("exit", "exit"), ("echo a", "echo a")]
+    {
+        assert_eq!(interpret(line), json!({ "is": "command", "text": text }));
     }
     assert_eq!(interpret("wait 2.5s")["duration_us"], 2_500_000);
     for line in ["wait until cluster is ok", "wait 1h"] {

@@ -9,6 +9,8 @@ const SECONDS = 1;
 const REPLY_TRIPS_MAX = 100;
 // While the clock runs, a `--cluster` command that takes longer than this many seconds is played quickly.
 const WATCHED_SECONDS_MAX = 5;
+// A running clock is held at captions, so it skips to a reply or a prompt that is due within this many microseconds.
+const INSTANT_REPLY_MAX = 100_000;
 // A reshard prints two lines for each slot, so only this many are drawn at each end of an output.
 const EDGE_LINES = 100;
 // The exports of terminal-state.js, which is loaded with the library.
@@ -207,8 +209,8 @@ const ONE_COMMAND = /(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|[^;])+/g;
 // as is, and anything else is sent to the selected node. Commands separated by `;` share one
 // connection.
 function typedStep(text, node, isFollowing = false) {
-  if (/^redis-(cli .*(-p |-u |--cluster )|trib)/.test(text)) return text;
-  text = text.replace(/^redis-cli( +|$)/, "");
+  if (/^redis-cli .*(-p |--cluster )/.test(text)) return text;
+  text = text.replace(/^(redis|valkey)-cli( +|$)/, "");
   const address = node.includes(":") ? `-h ${node.replace(/:\d+$/, "")} ` : "";
   const program = `redis-cli ${isFollowing ? "-c " : ""}${address}-p ${PORT.exec(node)[0]}`;
   const commands = (text.match(ONE_COMMAND) ?? [text]).map((command) => command.trim());
@@ -225,17 +227,22 @@ function awaitReplies(sentAt) {
   }
 }
 
-// Lets the time of a command pass. A running clock is left alone, unless the command is long or `mustFinish` is true.
+// Lets the time of a command pass. A running clock goes on, unless the command is long or `mustFinish` is true.
 async function awaitCommand(mustFinish) {
-  const [sentAt, wasPlaying, cli] = [now, isPlaying(), openCli()];
-  const end = (cli?.is_cluster_manager && terminalEntries().at(-1).command === cli && terminalState.nextPause(cli, now)) || now;
-  if (wasPlaying && !mustFinish && end - now <= WATCHED_SECONDS_MAX * 1e6) return;
-
-  const isInterrupted = end - now > SECONDS * 1e6 && !(await playUntil(end));
-  if (isInterrupted) return;
+  const [sentAt, wasPlaying] = [now, isPlaying()];
+  const pending = terminalEntries().findLast(({ at, isPending }) => at === sentAt && isPending)?.command;
+  const end = (pending && terminalState.nextPause(pending, now)) ?? now;
+  const operationTime = pending?.is_interactive && pending.is_cluster_manager ? end - now : 0;
   stopTime();
-  await skipNow(SECONDS);
-  awaitReplies(sentAt);
+
+  if (wasPlaying && !mustFinish && operationTime <= WATCHED_SECONDS_MAX * 1e6) {
+    if (end - now <= INSTANT_REPLY_MAX) seek(end);
+  } else {
+    const isInterrupted = operationTime > SECONDS * 1e6 && !(await playUntil(end));
+    if (isInterrupted) return;
+    await skipNow(SECONDS);
+    awaitReplies(sentAt);
+  }
   if (wasPlaying) startTime();
 }
 
@@ -272,7 +279,7 @@ function interruptCli() {
 async function executeLine(line, sendCommand) {
   const input = await ENGINE.ask({ ask: "interpret", text: TEXT.value, line });
   if (input.mistakes) return refuseChange(input.mistakes);
-  if (input.is === "command") return sendCommand(input);
+  if (input.is === "command" || input.is === "program") return sendCommand(input);
   if (input.is === "step") return takeLessonStep(input.text) || (input.has_output ? sendNow(input.text) : actNow(input.text));
 
   notice();
@@ -281,15 +288,14 @@ async function executeLine(line, sendCommand) {
 }
 
 // Types a line into the open redis-cli, or else starts a redis-cli for it. The caller must hold the action queue.
-function sendTyped({ text, is_interactive: isInteractive }) {
+function sendTyped({ is, text, has_address: hasAddress, is_interactive: isInteractive }) {
   const cli = openCli();
-  const isProgram = /^redis-(cli|trib)/.test(text);
-  if (cli && !isProgram) {
+  if (cli && is === "command") {
     if (openPrompt() !== null) return sendNow(`> ${text}`.trimEnd());
     if (!cli.is_cluster_manager) return refuseChange([{ message: "redis-cli is waiting for a reply", hint: "let time pass, or press Ctrl-C" }]);
   }
 
-  const step = typedStep(text, $("port").value, $("follow").checked);
+  const step = hasAddress ? text : typedStep(text, $("port").value, $("follow").checked);
   return takeLessonStep(step) || sendNow(isInteractive && isFreePlay() ? `interactive: ${step}` : step);
 }
 

@@ -219,12 +219,13 @@ test("a click answers with an ID, output appears as it is produced, and Ctrl-C l
   assert.ok(slots > 5462 && slots < 5762, `${slots} slots`);
 });
 
-test("a third of the slots move in seconds of the sandbox's time", async (t) => {
-  const page = await open(t, `${NATIVE}#sandbox`, LAPTOP);
-  await operate(page, "Move slots", { To: "7001", From: "7000", Slots: "5461" });
+test("while the clock runs, a prompt appears at once, and a long reshard is played quickly", async (t) => {
+  const page = await open(t, `${NATIVE}#sandbox`, { ...LAPTOP, reducedMotion: "no-preference" });
+  await type(page, "redis-cli --cluster reshard 127.0.0.1:7000 --cluster-from {7000.id} --cluster-to {7001.id} --cluster-yes");
+  assert.match(await page.locator("#question").textContent(), /^How many slots/);
+  await type(page, "5461");
   assert.equal(await nodeButton(page, "7001").getAttribute("data-slots"), "10923");
-  const { at, until } = await page.evaluate(() => (({ at, until }) => ({ at, until }))(runResult.commands[0]));
-  assert.ok(until - at < 30e6);
+  assert.ok(await page.evaluate(() => isPlaying()));
 });
 
 test("a running node accepts commands at the end of each built-in scenario", async (t) => {

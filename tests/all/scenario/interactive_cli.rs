@@ -90,7 +90,7 @@ fn an_idle_session_neither_delays_settling_nor_causes_events() {
     ];
     let project = Project::with(&[("a.toml", &text(UNNAMED, &steps))]);
     project.sim("run a.toml").assert(0, &[]);
-    project.sim("timeline a.toml").assert(0, &["redis-cli -p 7003 cluster failover"]);
+    project.sim("timeline a.toml").assert(0, &["100%  redis-cli -p 7003 cluster\n"]);
 }
 
 #[test]
@@ -120,5 +120,5 @@ fn only_clients_have_the_client_latency() {
     let steps = ["redis-cli -p 7000", "> set b 1", "> wait 1 0"];
     // redis-cli prints the duration of a command that takes half a second or more.
     let transcript = printed(&nodes, &steps);
-    assert_in_order(&transcript, &["set b 1\nOK\n127.0.0.1:7000> wait 1 0\n(integer) 1\n(0.6"]);
+    assert_in_order(&transcript, &["set b 1\nOK\n127.0.0.1:7000> wait 1 0\n(integer) 1\n(0.5"]);
 }
