@@ -11,10 +11,10 @@ use sim_analysis::trace::{Trace, WriteHistory, data_loss};
 use sim_core::text::split_args;
 use sim_core::{SharedSort, Slot, Time};
 use sim_engine::NodeNo;
-use sim_node::clients::command::may_write;
+use sim_node::clients::command::{may_write, name_and_key};
 use sim_runner::{CliStart, Record, RecordEvent, StepProgress};
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{RedisCli, Step};
+use sim_scenario::step::{RedisCli, Step, StepKind};
 
 /// Commands and replies are truncated to this many characters.
 const TEXT_MAX: usize = 80;
@@ -42,6 +42,8 @@ pub(super) struct PageCommand {
     follows: bool,
     command: String,
     reply: Option<PageReply>,
+    /// True for a query without a key, such as CLUSTER INFO.
+    is_inspection: bool,
     may_write: bool,
     /// The writes that the reply acknowledges. Only EXEC can have several.
     writes: Vec<PageWrite>,
@@ -217,6 +219,7 @@ impl PageCommand {
     fn new(cli: &RedisCli, at: u64, node: NodeNo, words: &[String]) -> PageCommand {
         let beside = cli.same_side_node().map(|node| node.0);
         let args = Vec::from_iter(words.iter().map(|word| word.as_bytes().to_vec()));
+        let has_key = !args.is_empty() && name_and_key(&args).is_some_and(|(_, key)| key.is_some());
         PageCommand {
             at,
             node: node.0,
@@ -224,6 +227,7 @@ impl PageCommand {
             follows: options(cli).iter().any(|option| option == "-c"),
             command: truncated(&words.join(" ")),
             reply: None,
+            is_inspection: !has_key && StepKind::of_command(words) == StepKind::Query,
             may_write: !args.is_empty() && may_write(&args),
             writes: Vec::new(),
             args,

@@ -26,12 +26,6 @@ impl PageQuorum {
     }
 }
 
-impl From<PageQuorum> for Quorum {
-    fn from(PageQuorum { masters, needed, counts_itself: counts_own_flag }: PageQuorum) -> Quorum {
-        Quorum { masters, needed, counts_own_flag }
-    }
-}
-
 #[derive(Default)]
 pub(super) struct DecisionTracker {
     /// The replicas with a manual failover in progress.

@@ -29,9 +29,6 @@ pub(super) struct InitialPageState {
 #[derive(Serialize)]
 pub(super) struct InitialNodeState {
     pub(super) up: bool,
-    /// False for a node that has not started yet.
-    #[serde(skip)]
-    pub(super) has_run: bool,
     pub(super) ok: bool,
     /// The node's master, or `None` if it is a master itself.
     pub(super) master: Option<u32>,
@@ -112,7 +109,6 @@ fn node_state(trace: &Trace<'_>, view: &View, node: NodeNo) -> InitialNodeState 
     let node_view = view.node(node);
     InitialNodeState {
         up: node_view.is_responsive(),
-        has_run: node_view.id().is_some(),
         ok: node_view.state_ok(),
         quorum: PageQuorum::of(trace, view, node),
         master: master(trace, node_view.role()),

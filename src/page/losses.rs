@@ -1,9 +1,11 @@
-//! Adds events for lost acknowledged writes, which workloads detect in their final check.
+//! Adds events for the acknowledged writes that redis-cli and the workloads have lost.
 
 use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind, PageLoss};
-use sim_analysis::trace::{EventKind, Trace};
+use sim_analysis::trace::data_loss::{self, LOST_WRITES_KIND};
+use sim_analysis::trace::format::DisplayNames;
+use sim_analysis::trace::{EventKind, Trace, WriteHistory, WriteState, formatter};
 use sim_core::{SharedSort, Time};
 use sim_engine::{NodeNo, WriteLossCause};
 use sim_node::Notice;
@@ -12,11 +14,69 @@ use sim_node::Notice;
 /// node's last change in this window.
 const SETTLE_MICROS: u64 = 50_000;
 
+pub(super) fn add(trace: &Trace<'_>, zero: Time, events: &mut Vec<PageEvent>) {
+    add_workload_losses(trace, zero, events);
+
+    let histories = data_loss::write_histories(trace);
+    let names = DisplayNames::of(&trace.plan.roster);
+    add_command_losses(&histories, &names, zero, events);
+    add_restored_commands(&histories, &names, zero, events);
+    events.shared_sort_by_key(|event| event.at);
+}
+
+/// Adds an event for the writes of redis-cli that each node has lost at one time.
+fn add_command_losses(
+    histories: &[WriteHistory],
+    names: &DisplayNames,
+    zero: Time,
+    events: &mut Vec<PageEvent>,
+) {
+    let mut groups = BTreeMap::new();
+    for write in histories {
+        for &(at, cause) in &write.losses {
+            let (_, _, count) = groups.entry((at, write.node)).or_insert((write, cause, 0));
+            *count += 1;
+        }
+    }
+
+    for ((at, _), (first, cause, count)) in groups {
+        let (NodeNo(node), _) = nodes_of(cause);
+        let text = formatter::lost_commands(names, &first.text, count, cause);
+        let loss = PageEventKind::Observed { node, kind: LOST_WRITES_KIND, text, log: Vec::new() };
+        events.push(PageEvent::new(at.max(zero).0, loss));
+    }
+}
+
+/// Adds an event for the lost writes of redis-cli that a restarted node brings back from its disk.
+fn add_restored_commands(
+    histories: &[WriteHistory],
+    names: &DisplayNames,
+    zero: Time,
+    events: &mut Vec<PageEvent>,
+) {
+    let mut groups = BTreeMap::new();
+    for write in histories {
+        for pair in write.states.windows(2) {
+            if let [(_, WriteState::Lost), (at, WriteState::Held(nodes))] = pair {
+                let (_, count) = groups.entry((*at, nodes)).or_insert((write, 0));
+                *count += 1;
+            }
+        }
+    }
+
+    for ((at, nodes), (first, count)) in groups {
+        let text = formatter::restored_commands(names, &first.text, count, nodes);
+        let kind = "restores-writes";
+        let event = PageEventKind::Observed { node: nodes[0].0, kind, text, log: Vec::new() };
+        events.push(PageEvent::new(at.max(zero).0, event));
+    }
+}
+
 /// Adds the events for each cause of lost writes, summed over all workloads.
 ///
 /// The audit dates a loss from the failover. A replaced master that keeps running can still have
 /// the writes, so the page reports them as missing until that master drops its data.
-pub(super) fn add(trace: &Trace<'_>, zero: Time, events: &mut Vec<PageEvent>) {
+fn add_workload_losses(trace: &Trace<'_>, zero: Time, events: &mut Vec<PageEvent>) {
     for LossGroup { at, cause, writes } in group_losses(trace) {
         let loss = page_loss(cause, writes);
         let shown_at = settled_at(events, at.max(zero).0, loss.node);
@@ -31,7 +91,6 @@ pub(super) fn add(trace: &Trace<'_>, zero: Time, events: &mut Vec<PageEvent>) {
             events.push(PageEvent::new(dropped_at.0.max(shown_at), lost));
         }
     }
-    events.shared_sort_by_key(|event| event.at);
 }
 
 /// The writes that were lost at the same time and for the same reason.
@@ -99,15 +158,20 @@ fn next_data_drop(trace: &Trace<'_>, node: NodeNo, from: Time) -> Option<Time> {
         .map(|event| event.at)
 }
 
-fn page_loss(cause: WriteLossCause, workloads: BTreeMap<String, u64>) -> PageLoss {
-    let (node, other) = match cause {
+/// Returns the node whose action loses the writes, and the one that it replaces or gives way to.
+fn nodes_of(cause: WriteLossCause) -> (NodeNo, Option<NodeNo>) {
+    match cause {
         WriteLossCause::Failover { successor, master, .. } => (successor, master),
         WriteLossCause::StaleMaster { master, successor, .. } => (master, Some(successor)),
         WriteLossCause::Restart(node)
         | WriteLossCause::Exit(node)
         | WriteLossCause::Flush(node)
         | WriteLossCause::Unknown(node) => (node, None),
-    };
+    }
+}
+
+fn page_loss(cause: WriteLossCause, workloads: BTreeMap<String, u64>) -> PageLoss {
+    let (node, other) = nodes_of(cause);
     let loss_kind = match cause {
         WriteLossCause::StaleMaster { is_resolved: false, .. } => "deserted",
         _ => cause.label(),

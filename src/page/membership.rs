@@ -20,7 +20,7 @@ const DETAILED_MAX: usize = 20;
 
 #[derive(Serialize, Clone, Copy, Default, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
-enum MembershipStatus {
+pub(super) enum MembershipStatus {
     Member,
     Joining,
     Leaving,
@@ -32,18 +32,18 @@ enum MembershipStatus {
 /// The lists of witnesses are only filled while the node joins or leaves.
 #[derive(Serialize, Clone, Default, PartialEq, Eq)]
 pub(super) struct PageMembership {
-    status: MembershipStatus,
+    pub(super) status: MembershipStatus,
     /// The witnesses that list the node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    known_to: Vec<u32>,
+    pub(super) known_to: Vec<u32>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    unknown_to: Vec<u32>,
+    pub(super) unknown_to: Vec<u32>,
     /// The witnesses that the node does not list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    lacks: Vec<u32>,
+    pub(super) lacks: Vec<u32>,
     /// The running nodes that still list an earlier ID of the node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    old_id_known_to: Vec<u32>,
+    pub(super) old_id_known_to: Vec<u32>,
 }
 
 /// A displayed node. Its table is kept while it is down, as it is in nodes.conf.

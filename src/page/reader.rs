@@ -64,7 +64,7 @@ impl PageEventConverter<'_> {
         }
 
         let mut redundant_reports = RedundantReports::default();
-        let mut output = PageEvents::default();
+        let mut output = PageEvents::new(trace.ended_at);
         for (index, event) in trace.events.iter().enumerate().skip(first_shown) {
             // An event is converted against the state before it, and only then applied.
             let mut converted = self.deliveries.undelivered_reports(event.at);
@@ -77,7 +77,7 @@ impl PageEventConverter<'_> {
                 // A node's slot changes are not merged across its other events.
                 let is_slot_change = matches!(page_event.what, PageEventKind::Slots { .. });
                 if !is_slot_change && let Some(node) = event.kind.node() {
-                    output.flush_node(node);
+                    output.flush_node(node, event.at);
                 }
                 for kept in redundant_reports.filter(page_event) {
                     output.add(kept);
@@ -90,6 +90,13 @@ impl PageEventConverter<'_> {
                 for change in self.decisions.quorum_changes(trace, self.deliveries.view()) {
                     output.add(PageEvent::without_caption(event.at.0, change));
                 }
+            }
+        }
+
+        // The last reports precede no event.
+        for report in self.deliveries.undelivered_reports(trace.ended_at) {
+            if report.what.is_visible(selected) {
+                output.add(report);
             }
         }
         output
@@ -139,7 +146,7 @@ impl PageEventConverter<'_> {
                 Some(PageEventKind::Observed {
                     node: node.0,
                     kind: row.content.kind(),
-                    text: row.text.clone(),
+                    text: row.text_without_hindsight(&self.timeline.names),
                     log: Vec::new(),
                 })
             }

@@ -104,7 +104,7 @@ pub(super) fn add(
     events: &mut Vec<PageEvent>,
 ) -> PageService {
     let zero = timeline.time_origin;
-    let mut snapshot = ServiceSnapshot::new(&trace.service);
+    let mut snapshot = ServiceSnapshot::without_hindsight(trace);
 
     // Resharding changes the record for every slot. The page merges those moves, and the shards
     // follow the merged events.

@@ -12,25 +12,29 @@ use sim_core::{SharedSort, Span, Time};
 use sim_engine::NodeNo;
 
 /// The window within which a node's slot changes are merged.
-pub(super) const MERGE_WINDOW: Span = Span(250_000);
+const MERGE_WINDOW: Span = Span(250_000);
 
 /// An event list that merges consecutive slot changes as they are added.
-#[derive(Default)]
+///
+/// The first change of a window is an event at its own time, and the others are one event at the
+/// end of the window. Neither time depends on the changes that follow it.
 pub(super) struct PageEvents {
     events: Vec<PageEvent>,
     /// The most recent slot changes of each node, which later changes may be merged into.
-    open: BTreeMap<NodeNo, OpenEvent>,
+    open: BTreeMap<NodeNo, OpenWindow>,
     /// The changes that happened before the event into which they were merged.
     earlier_changes: Vec<SlotChange>,
+    /// The latest change in which a node has gained slots in its own view.
+    last_gain: Option<OwnerChange>,
+    ended_at: Time,
 }
 
-struct OpenEvent {
+struct OpenWindow {
     since: Time,
-    until: Time,
-    /// Indices into the event list. All of these events have the same timestamp.
-    events: Vec<usize>,
-    /// The ranges that changed at `until`.
-    latest_runs: Vec<(u16, u16)>,
+    /// The indices of the events at `since`.
+    first_events: Vec<usize>,
+    /// The index of the event that collects the later changes.
+    last_event: Option<usize>,
 }
 
 /// The old and the new owner of some slots.
@@ -47,69 +51,84 @@ impl OwnerChange {
 }
 
 impl PageEvents {
-    /// Appends an event, or merges it into an earlier slot change.
+    pub(super) fn new(ended_at: Time) -> PageEvents {
+        PageEvents {
+            events: Vec::new(),
+            open: BTreeMap::new(),
+            earlier_changes: Vec::new(),
+            last_gain: None,
+            ended_at,
+        }
+    }
+
+    /// Appends an event, or merges it into another slot change.
     pub(super) fn add(&mut self, mut event: PageEvent) {
-        if let PageEventKind::Slots { node, ref mut runs, from, to } = event.what {
-            let node = NodeNo(node);
-            let at = Time(event.at);
-            if let Some(earlier) = self.merge_target(node, at, OwnerChange::new(from, to)) {
-                extend(earlier, at, runs);
-                if let Some(open) = self.open.get_mut(&node) {
-                    open.latest_runs.extend_from_slice(runs);
+        let PageEventKind::Slots { node, ref runs, from, to } = event.what else {
+            // The earlier moves are described before a command or a fault.
+            if event.what.node().is_none() || matches!(event.what, PageEventKind::Down { .. }) {
+                self.flush_all(Time(event.at));
+            }
+            return self.events.push(event);
+        };
+        let node = NodeNo(node);
+        let at = Time(event.at);
+        let change = OwnerChange::new(from, to);
+        let next_index = self.events.len();
+
+        if let Some(window) = self.open.get_mut(&node) {
+            let same_change = window.first_events.iter().copied().find(|&index| {
+                matches!(self.events[index].what,
+                    PageEventKind::Slots { from, to, .. } if OwnerChange::new(from, to) == change)
+            });
+            if at == window.since {
+                if let Some(index) = same_change {
+                    return extend(&mut self.events[index], runs);
                 }
-                return;
+                window.first_events.push(next_index);
+                return self.events.push(event);
             }
 
-            let index = self.events.len();
-            match self.open.get_mut(&node) {
-                Some(open) if open.until == at => open.events.push(index),
-                _ => {
-                    let latest_runs = runs.clone();
-                    let open = OpenEvent { since: at, until: at, events: vec![index], latest_runs };
-                    self.open.insert(node, open);
+            let end = (window.since + MERGE_WINDOW).min(self.ended_at);
+            if same_change.is_some() && window.first_events.len() == 1 && at <= end {
+                for slot in runs.iter().flat_map(|&(first, last)| first..=last) {
+                    let kind = SlotChangeKind::Owner;
+                    self.earlier_changes.push(SlotChange { at, node, slot, kind, peer: change.to });
                 }
+                if let Some(index) = window.last_event {
+                    return extend(&mut self.events[index], runs);
+                }
+                window.last_event = Some(next_index);
+                event.at = end.0;
+                return self.events.push(event);
             }
         }
+
+        // A master that starts to take slots ends the previous leg of a reshard.
+        let is_new_leg = change.to == Some(node) && self.last_gain.replace(change) != Some(change);
+        if is_new_leg {
+            self.flush_all(at);
+        }
+        self.flush_node(node, at);
+        self.open.insert(
+            node,
+            OpenWindow { since: at, first_events: vec![next_index], last_event: None },
+        );
         self.events.push(event);
     }
 
-    /// Ends merging for this node, so that later slot changes are not moved ahead of its next
-    /// event.
-    pub(super) fn flush_node(&mut self, node: NodeNo) {
-        self.open.remove(&node);
+    fn flush_all(&mut self, now: Time) {
+        let pending = self.open.iter().filter(|(_, window)| window.last_event.is_some());
+        for node in Vec::from_iter(pending.map(|(&node, _)| node)) {
+            self.flush_node(node, now);
+        }
     }
 
-    /// Returns the earlier event that this slot change can be merged into, if any, and extends the
-    /// node's open group of changes to `now`.
-    fn merge_target(
-        &mut self,
-        node: NodeNo,
-        now: Time,
-        change: OwnerChange,
-    ) -> Option<&mut PageEvent> {
-        let group = self.open.get_mut(&node)?;
-        let index = group.events.iter().copied().find(|&index| match self.events[index].what {
-            PageEventKind::Slots { from, to, .. } => OwnerChange::new(from, to) == change,
-            _ => false,
-        })?;
-
-        // Merging advances the event's time, which must not separate it from simultaneous changes.
-        let is_simultaneous = group.until == now;
-        let can_advance = group.events.len() == 1 && now <= group.since + MERGE_WINDOW;
-        if !is_simultaneous && !can_advance {
-            return None;
+    /// Ends the window of a node by `now`, so that its slot changes precede its next event.
+    pub(super) fn flush_node(&mut self, node: NodeNo, now: Time) {
+        if let Some(index) = self.open.remove(&node).and_then(|window| window.last_event) {
+            let event = &mut self.events[index];
+            event.at = event.at.min(now.0);
         }
-
-        if !is_simultaneous {
-            let at = group.until;
-            let peer = change.to;
-            for slot in group.latest_runs.drain(..).flat_map(|(first, last)| first..=last) {
-                let kind = SlotChangeKind::Owner;
-                self.earlier_changes.push(SlotChange { at, node, slot, kind, peer });
-            }
-        }
-        group.until = now;
-        Some(&mut self.events[index])
     }
 
     /// Returns all events, sorted by time, and the changes that precede their events.
@@ -119,9 +138,8 @@ impl PageEvents {
     }
 }
 
-/// Adds slot ranges to an event and advances its timestamp to `now`.
-fn extend(event: &mut PageEvent, now: Time, more: &[(u16, u16)]) {
-    event.at = now.0;
+/// Adds slot ranges to an event.
+fn extend(event: &mut PageEvent, more: &[(u16, u16)]) {
     let PageEventKind::Slots { runs, .. } = &mut event.what else { return };
     for &(first, last) in more {
         match runs.last_mut() {
@@ -148,7 +166,7 @@ mod tests {
     }
 
     fn merged(moves: &[Move]) -> Vec<Move> {
-        let mut all = PageEvents::default();
+        let mut all = PageEvents::new(Time(1_000_000));
         for &Move { at, seen_by, from, to, ref slots } in moves {
             let runs = slots.iter().map(|range| (*range.start(), *range.end())).collect();
             let what = PageEventKind::Slots { node: seen_by, runs, from: Some(from), to: Some(to) };
@@ -172,17 +190,20 @@ mod tests {
             Move { at: Time(12), seen_by: 8, from: 0, to: 1, slots: vec![5..=5] },
             Move { at: Time(30_000), seen_by: 7, from: 0, to: 1, slots: vec![6..=6] },
             Move { at: Time(31_000), seen_by: 8, from: 0, to: 1, slots: vec![6..=6] },
+            Move { at: Time(60_000), seen_by: 7, from: 0, to: 1, slots: vec![7..=7] },
         ];
         let expected = [
-            Move { at: Time(30_000), seen_by: 7, from: 0, to: 1, slots: vec![5..=6] },
-            Move { at: Time(31_000), seen_by: 8, from: 0, to: 1, slots: vec![5..=6] },
+            Move { at: Time(10), seen_by: 7, from: 0, to: 1, slots: vec![5..=5] },
+            Move { at: Time(12), seen_by: 8, from: 0, to: 1, slots: vec![5..=5] },
+            Move { at: Time(250_010), seen_by: 7, from: 0, to: 1, slots: vec![6..=7] },
+            Move { at: Time(250_012), seen_by: 8, from: 0, to: 1, slots: vec![6..=6] },
         ];
         assert_eq!(merged(&moves), expected);
     }
 
     #[test]
     fn merged_moves_keep_their_own_times() {
-        let mut all = PageEvents::default();
+        let mut all = PageEvents::new(Time(1_000_000));
         for (at, slot) in [(10, 5), (20, 6), (20, 7), (30, 8)] {
             let runs = vec![(slot, slot)];
             all.add(PageEvent::new(
@@ -192,9 +213,9 @@ mod tests {
         }
 
         let (events, earlier) = all.finish();
-        assert_eq!(Vec::from_iter(events.iter().map(|event| event.at)), [30]);
+        assert_eq!(Vec::from_iter(events.iter().map(|event| event.at)), [10, 250_010]);
         let earlier = Vec::from_iter(earlier.iter().map(|change| (change.at.0, change.slot)));
-        assert_eq!(earlier, [(10, 5), (20, 6), (20, 7)]);
+        assert_eq!(earlier, [(20, 6), (20, 7), (30, 8)]);
     }
 
     #[test]

@@ -12,7 +12,10 @@ pub(super) fn add(
     selected: &ShownNodes,
     events: &mut Vec<PageEvent>,
 ) {
-    for silence in trace.deliveries.unanswered_periods() {
+    // The record is in the order of the ends, which must not decide between simultaneous starts.
+    let mut periods = trace.deliveries.unanswered_periods().to_vec();
+    periods.shared_sort_by_key(|period| (period.from, period.node, period.peer));
+    for silence in periods {
         let node = silence.node.0;
         let about = silence.peer.0;
         let start = PageEventKind::Silent { node, about };
@@ -25,15 +28,5 @@ pub(super) fn add(
             events.push(PageEvent::new(end.0, PageEventKind::Answered { node, about }));
         }
     }
-
-    // A failed connection attempt also starts the node timeout. No ping is recorded for it, so take
-    // the start time from the PFAIL event.
-    let mut implied = Vec::new();
-    for event in events.iter() {
-        if let PageEventKind::Suspect { node, about, silent: Some(since), .. } = event.what {
-            implied.push(PageEvent::new(since.max(zero.0), PageEventKind::Silent { node, about }));
-        }
-    }
-    events.extend(implied);
     events.shared_sort_by_key(|event| event.at);
 }

@@ -325,4 +325,6 @@ fn extend_statistic(
 #[cfg(test)]
 mod judged_run_tests;
 #[cfg(test)]
+mod prefix_tests;
+#[cfg(test)]
 mod tests;

@@ -22,6 +22,7 @@ const OTHERS = [
   [/^\d+.* resumes?/, "resume"],
   [/^\d+.* requests? votes/, "election"],
   [/^\d+ (?:is promoted|wins)/, "new master"],
+  [/acknowledged .*(?:is|are) lost/, "writes lost"],
 ];
 const FIRSTS = [
   [/^(?:\d+.*|each side) flags? .* as PFAIL/, "first PFAIL"],
@@ -119,7 +120,7 @@ test("milestones and the fates of writes equal those of the timeline", async (t)
     const shown = await page.evaluate(readPage);
     const timeline = timelineOf(`session-${seed}`);
 
-    const milestones = shown.milestones.filter((text) => !/^(?:heal|all served|command) /.test(text));
+    const milestones = shown.milestones.filter((text) => !/^(?:heal|all served|service returns|command) /.test(text));
     const expected = milestonesOf(timeline);
     assert.deepEqual(milestones, expected, `${message}\n${milestones}\n${expected}`);
     const { service } = timeline.header;

@@ -147,6 +147,18 @@ test("a write that is lost before any sample has it is reported", async (t) => {
   assert.equal(await page.locator(".client .write").textContent(), "✕ lost: SET b new on 7000");
 });
 
+test("a recorded page shows the replies and the redirection of a script's commands", async (t) => {
+  const page = await open(t, write("@node_down", "replies"));
+  const screens = (await atEveryStep(page, readScreen)).map(({ runs: [run] }) => run);
+  assert.equal(screens[0].clients[0].note, "redirected to 7002");
+
+  const restart = screens.find(({ what }) => what === "7002 restarts.");
+  assert.equal(restart.clients[0].line, "7000> get key → CLUSTERDOWN");
+  assert.match(restart.clients[0].verdicts[0], /on no running node/);
+  assert.ok(!restart.nodes[2].tags.includes("key = Hello"), "the new process has the old one's key");
+  assert.equal(screens.at(-1).clients[0].line, '7000> get key → "Hello"');
+});
+
 test("after an event, the headline describes the state and the event is marked as past", async (t) => {
   const page = await open(t, masterDies);
   const [event] = await stepTo(page, /^7003 requests votes.*/);

@@ -126,7 +126,8 @@ function safetyVerdict({ sides, label }, write, current) {
   });
   if (current.is === "missing") {
     // The new master may have acknowledged an equal command, so name the node that executed this one.
-    const text = `! not safe: ${label(current.master)} lacks ${label(write.node)}'s ${name}`;
+    const origin = current.master === write.node ? "its own" : `${label(write.node)}'s`;
+    const text = `! not safe: ${label(current.master)} lacks ${origin} ${name}`;
     return { severity: 2, tone: "pfail", text };
   }
   if (current.is !== "held") return null;
@@ -178,6 +179,17 @@ function writeVerdicts(context, requests) {
 }
 
 /**
+ * Returns the request that a card shows. A script often follows a command with queries such as CLUSTER INFO, which
+ * would replace its reply at once.
+ * @param {Request[]} requests Those of one client so far.
+ */
+function shownRequest(requests) {
+  let index = requests.length - 1;
+  while (requests[index].is_inspection && requests[index - 1]?.reply?.at === requests[index].at) index -= 1;
+  return requests[requests[index].is_inspection ? requests.length - 1 : index];
+}
+
+/**
  * Returns a card for each of the two locations from which redis-cli was used last.
  * @param {Context} context
  * @returns {ClientCard[]}
@@ -191,22 +203,29 @@ function terminalCards(context) {
   const recent = requests.slice(Math.max(0, count - REQUESTS_MAX), count);
 
   const latest = recent.filter((request) => request === recent.findLast(({ beside }) => beside === request.beside));
-  return latest.slice(-2).map(({ node, beside, follows, command, reply }) => {
+  return latest.slice(-2).map(({ beside }) => {
+    const own = recent.filter((request) => request.beside === beside);
+    const { node, follows, command, reply, writes } = shownRequest(own);
     const answer = reply && reply.at <= state.time ? reply : null;
     const isError = /^\(error\)|^Could not connect|^Error/.test(answer?.first_line ?? "");
     let text = answer?.first_line.replace(/^\(error\) (\S+).*/, "$1").replace(/^Could not connect.*/, "no connection");
     if (answer && answer.lines > 1 && !isError) text = `${answer.lines} lines`;
 
-    const own = recent.filter((request) => request.beside === beside);
+    // Only a write records the node that has executed it.
+    const server = (answer && writes[0]?.node) ?? node;
+    const { side, note } = locate(context, beside);
+    const redirection = server === node ? "" : `redirected to ${label(server)}`;
+
     const isFresh = !answer || state.time <= answer.at + ARROW_TIME;
-    const isReached = state.network.connects(beside ?? state.network.clients, node);
+    const isReached = state.network.connects(beside ?? state.network.clients, server);
     return {
       name: follows ? "redis-cli -c" : "redis-cli",
-      ...locate(context, beside),
+      side,
+      note: [note, redirection].filter(Boolean).join(", "),
       command: `${label(node)}> ${command}`,
       reply: text ?? "…",
       isError,
-      to: isFresh && isReached ? label(node) : undefined,
+      to: isFresh && isReached ? label(server) : undefined,
       verdicts: writeVerdicts(context, own),
     };
   });

@@ -116,6 +116,7 @@ export interface Request {
   follows: boolean;
   command: string;
   reply: { at: number; first_line: string; lines: number } | null;
+  is_inspection: boolean;
   may_write: boolean;
   writes: Write[];
 }
@@ -179,6 +180,7 @@ export interface RunData {
   narration: {
     is_large: boolean;
     steps: StepData[];
+    interim: StepData[];
     milestones: { at: number; step: number; text: string }[];
     handovers: { from: number; to: number }[];
     situations: { what: string; why: string; since?: number; is_unnoticed?: boolean; unchecked?: NodePairs }[];

@@ -9,26 +9,35 @@ import { elapsedText, firstWhere } from "#web/viewer/util.js";
 /** @import { State } from "./state.js" */
 /** @typedef {Omit<StepData, "events"> & { is: Kind, begin: number, events: RunEvent[], nodes: number[] }} Step */
 
+/**
+ * @param {Run} run
+ * @param {StepData} step
+ * @returns {Step}
+ */
+function withEvents(run, step) {
+  const events = step.events.map((index) => run.events[index]);
+  const nodes = events.flatMap(({ node }) => node ?? []);
+  return { ...step, is: events[0].is, begin: step.events[0], events, nodes };
+}
+
 export class Narrator {
   /** @param {Run} run */
   constructor(run) {
-    const { steps, milestones } = run.data.narration;
+    const { steps, interim, milestones } = run.data.narration;
     this.run = run;
-    /** @type {Step[]} */
-    this.steps = steps.map((step) => {
-      const events = step.events.map((index) => run.events[index]);
-      const nodes = events.flatMap(({ node }) => node ?? []);
-      return { ...step, is: events[0].is, begin: step.events[0], events, nodes };
-    });
+    this.steps = steps.map((step) => withEvents(run, step));
+    /** The steps together with their earlier stages, which have a caption but no stop. */
+    this.stages = [...this.steps, ...interim.map((step) => withEvents(run, step))].sort((a, b) => a.end - b.end);
     this.milestones = milestones;
   }
 
   /**
-   * Returns the index of the last completed step, or -1 if there is none.
+   * Returns the latest step, as far as it has got.
    * @param {State} state
+   * @returns {Step | undefined}
    */
-  lastStep(state) {
-    return firstWhere(this.steps, (step) => step.end > state.applied) - 1;
+  latestStep(state) {
+    return this.stages[firstWhere(this.stages, (step) => step.end > state.applied) - 1];
   }
 
   /** @param {State} state */
@@ -44,13 +53,13 @@ export class Narrator {
    * @param {State} state
    */
   currentStep(state) {
-    const step = this.steps[this.lastStep(state)];
+    const step = this.latestStep(state);
     return step && (step.at === state.time || this.situation(state).is_unnoticed) ? step : undefined;
   }
 
   /** @param {State} state */
   describe(state) {
-    const step = this.steps[this.lastStep(state)];
+    const step = this.latestStep(state);
     const { what, why: template, since = 0, is_unnoticed: isUnnoticed } = this.situation(state);
     const why = template.replace("{waited}", `${((state.time - since) / 1e6).toFixed(1)} s`);
     if (!step || isUnnoticed) return { what, why, earlier: "" };

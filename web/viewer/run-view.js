@@ -165,7 +165,7 @@ export class RunView {
   drawHeadline() {
     const texts = this.narrator.describe(this.state);
     for (const [name, text] of Object.entries(texts)) setText(part(this.box, `.${name}`), text);
-    this.causes.offer(this.narrator.steps[this.narrator.lastStep(this.state)]);
+    this.causes.offer(this.narrator.latestStep(this.state));
     // During playback, announce only the headline so that screen readers can keep up.
     part(this.box, ".why").setAttribute("aria-live", this.viewer.isPlaying() ? "off" : "polite");
     return texts;
@@ -173,7 +173,7 @@ export class RunView {
 
   /** Lists the steps behind the latest summary. */
   drawSeries() {
-    const series = this.narrator.steps[this.narrator.lastStep(this.state)]?.series;
+    const series = this.narrator.latestStep(this.state)?.series;
     if (series === this.series) return;
     this.series = series;
 
@@ -186,7 +186,7 @@ export class RunView {
 
   drawDetails() {
     const { box, state, narrator, run, logSelect } = this;
-    const acting = narrator.steps[narrator.lastStep(state)]?.nodes.find((node) => run.members.includes(node));
+    const acting = narrator.latestStep(state)?.nodes.find((node) => run.members.includes(node));
     const automatic = this.chosen ?? acting ?? run.members[0];
     setText(logSelect.options[0], `auto: ${run.name(automatic)}`);
     setText(part(box, ".divisions"), state.service.divisions.join(" "));

@@ -158,7 +158,8 @@ export function aligned(data, zero) {
  * @param {RunData["narration"]} narration
  * @param {number} shift
  */
-function shiftNarration({ steps, milestones, handovers, situations, changes }, shift) {
+function shiftNarration({ steps: stops, interim, milestones, handovers, situations, changes }, shift) {
+  const steps = [...stops, ...interim];
   for (const entry of [...steps, ...milestones]) entry.at += shift;
   for (const entry of [...changes, ...steps.flatMap(({ series }) => series ?? [])]) entry[0] += shift;
   for (const situation of situations) {

@@ -9,8 +9,11 @@ import { firstWhere } from "#web/viewer/util.js";
 const ACTIONS = new Set(["fault", "down", "up", "partition", "cut", "mend", "heal"]);
 
 export class Stops {
-  /** @param {Narrator[]} narrators */
-  constructor(narrators) {
+  /**
+   * @param {Narrator[]} narrators
+   * @param {boolean} isRecorded False in the playground, whose terminal shows every reply.
+   */
+  constructor(narrators, isRecorded) {
     this.runs = narrators.map(({ run }) => run);
     this.zero = this.runs[0].data.zero;
     /**
@@ -31,6 +34,13 @@ export class Stops {
       this.all.push({ at, counts, steps: coming.filter((step) => step?.at === at) });
       coming.forEach((step, run) => (next[run] += step?.at === at ? 1 : 0));
     }
+
+    // The reply to the last command often follows the last step.
+    const requests = isRecorded ? this.runs.flatMap(({ data }) => data.requests) : [];
+    const replied = requests.reduce((latest, { is_inspection: isInspection, reply }) => {
+      return isInspection || !reply ? latest : Math.max(latest, reply.at);
+    }, 0);
+    if (replied > (this.all.at(-1)?.at ?? this.zero)) this.all.push({ ...this.momentAt(replied), steps: [] });
     this.last = this.all.length - 1;
   }
 

@@ -24,6 +24,12 @@ const REFRESH_MS = 250;
 /** In the playground, this many microseconds after the last action are always drawn to scale. */
 const LOOKAHEAD = 4e6;
 
+/**
+ * The clock's words for the milestones that are not nouns.
+ * @type {Record<string, string>}
+ */
+const TASK_STARTS = { saving: "start of the save", loading: "start of the load", syncing: "start of the resync" };
+
 export class Viewer {
   #closing = new AbortController();
   signal = this.#closing.signal;
@@ -40,7 +46,7 @@ export class Viewer {
     this.data = data;
     this.host = host;
     this.narrators = data.map((run) => new Narrator(new Run(aligned(run, zero))));
-    this.stops = new Stops(this.narrators);
+    this.stops = new Stops(this.narrators, !host);
     this.difference = firstDifference(this.narrators);
     this.axis = new Axis({
       zero,
@@ -132,7 +138,8 @@ export class Viewer {
     const { milestones } = this.narrators[0];
     const origin = milestones.find(({ step, at }) => step === 0 && at - zero < 50_000);
     const isRepeated = milestones.some(({ text, at }) => text === origin?.text && origin.at < at && at <= this.now.at);
-    return `${this.periodText()} after the ${isRepeated ? "first " : ""}${origin?.text ?? "start"}`;
+    const name = origin ? (TASK_STARTS[origin.text] ?? origin.text) : "start";
+    return `${this.periodText()} after the ${isRepeated ? "first " : ""}${name}`;
   }
 
   /** The step of a milestone includes its consequences, so the clock shows both its start and its end. */

@@ -8,8 +8,10 @@ use crate::page::event::PageEventKind as Kind;
 use crate::page::narration::steps::NarrationStep;
 use crate::page::narration::{NarrationContext, NarrationInput};
 use sim_analysis::trace::RowContent;
+use sim_analysis::trace::data_loss::LOST_WRITES_KIND;
 use sim_analysis::trace::formatter::milestones::{
-    self, ALL_SERVED, FIRST_SUSPICION, MARKED_FAIL, SLOTS_MOVE, WRITES_LOST, WRITES_MISSING,
+    self, ALL_SERVED, FIRST_SUSPICION, MARKED_FAIL, SERVICE_RETURNS, SLOTS_ASSIGNED, SLOTS_MOVE,
+    WRITES_LOST, WRITES_MISSING,
 };
 use sim_core::SharedSort;
 
@@ -41,7 +43,9 @@ pub(super) fn of_timeline(input: &NarrationInput<'_>) -> BTreeMap<usize, Milesto
     for row in &input.timeline.rows {
         let Some(label) = milestones::label(&row.content) else { continue };
         // These labels appear only once after each fault or command.
-        if [FIRST_SUSPICION, MARKED_FAIL, SLOTS_MOVE].contains(&label) && !seen.insert(label) {
+        if [FIRST_SUSPICION, MARKED_FAIL, SLOTS_ASSIGNED, SLOTS_MOVE].contains(&label)
+            && !seen.insert(label)
+        {
             continue;
         }
         if let RowContent::Input(_) | RowContent::Fault(_) | RowContent::ProcessDown(..) =
@@ -59,27 +63,73 @@ pub(super) fn of_timeline(input: &NarrationInput<'_>) -> BTreeMap<usize, Milesto
     all
 }
 
-/// Returns the labels in the order of their steps.
-pub(super) fn labels(context: &NarrationContext<'_>, steps: &[NarrationStep]) -> Vec<TimeBarLabel> {
+/// Returns the labels in the order of their steps. `stages` includes the interim ones.
+pub(super) fn labels(
+    context: &NarrationContext<'_>,
+    stages: &[NarrationStep],
+) -> Vec<TimeBarLabel> {
     let mut labels = Vec::new();
-    for (index, step) in steps.iter().enumerate() {
-        if let Some(Milestone { at, text }) = context.milestone_of(step) {
+    let mut labelled = BTreeSet::new();
+    for (index, stage) in stages.iter().enumerate() {
+        if let Some(event) = stage.events.iter().find(|it| context.milestones.contains_key(it))
+            && labelled.insert(*event)
+        {
+            let Milestone { at, text } = &context.milestones[event];
             labels.push(TimeBarLabel { at: *at, step: index, text: text.clone() });
         }
 
-        // The audits of workloads have no rows.
-        let event = context.first_event(step);
-        let text = match event.what {
-            Kind::Missing(_) => WRITES_MISSING,
-            Kind::Lost { .. } => WRITES_LOST,
-            _ => continue,
-        };
-        labels.push(TimeBarLabel { at: event.at, step: index, text: text.to_owned() });
+        // The rows about losses describe no event of the trace.
+        let mut events = stage.events.iter().map(|&event| (event, &context.events[event]));
+        let loss = events.find_map(|(number, event)| match event.what {
+            Kind::Missing(_) => Some((number, event.at, WRITES_MISSING)),
+            Kind::Lost { .. } | Kind::Observed { kind: LOST_WRITES_KIND, .. } => {
+                Some((number, event.at, WRITES_LOST))
+            }
+            _ => None,
+        });
+        if let Some((event, at, text)) = loss
+            && labelled.insert(event)
+        {
+            labels.push(TimeBarLabel { at, step: index, text: text.to_owned() });
+        }
     }
 
-    let first = labels.first().map_or(steps.len(), |label| label.step);
-    labels.extend(recoveries(context, steps).into_iter().filter(|label| label.step > first));
-    labels.shared_sort_by_key(|label| label.step);
+    let first = labels.first().map_or(stages.len(), |label| label.step);
+    let mut recoveries = recoveries(context, stages);
+    recoveries.extend(majority_recoveries(context, stages, &recoveries));
+    labels.extend(recoveries.into_iter().filter(|label| label.step > first));
+    labels.shared_sort_by_key(|label| (label.step, label.at));
+
+    // An interim stage is shown by the next step, which completes it.
+    let steps = Vec::from_iter((0..stages.len()).filter(|&index| !stages[index].is_interim));
+    for label in &mut labels {
+        label.step = steps.partition_point(|&step| step < label.step);
+    }
+    labels
+}
+
+/// Returns a label for each recovery of the outcome that is not among those of all `clients`. It
+/// belongs to the nearest stage, because the clients that stay behind may notice nothing.
+fn majority_recoveries(
+    context: &NarrationContext<'_>,
+    stages: &[NarrationStep],
+    clients: &[TimeBarLabel],
+) -> Vec<TimeBarLabel> {
+    let trace = context.source.trace;
+    if trace.service.majority.is_none() {
+        return Vec::new();
+    }
+
+    let mut labels = Vec::new();
+    for outage in context.source.outages.iter().filter(|outage| !outage.is_ongoing()) {
+        let at = outage.to.0;
+        let nearest = (0..stages.len()).rev().min_by_key(|&index| stages[index].at.abs_diff(at));
+        if let Some(step) = nearest
+            && clients.iter().all(|label| label.at != at)
+        {
+            labels.push(TimeBarLabel { at, step, text: SERVICE_RETURNS.to_owned() });
+        }
+    }
     labels
 }
 

@@ -2,12 +2,15 @@
 //!
 //! At the instant of a step, the caption describes that step. At any other time, it describes the
 //! situation. This module selects the facts, and [`EventFormatter`] supplies the words.
+//!
+//! *Architecture invariant:* the words for a moment depend on no later event, because the playground
+//! extends a run while it is being watched.
 
 mod captions;
-mod flags;
+mod cursor;
 mod handovers;
+mod membership;
 mod milestones;
-mod replay;
 mod series;
 mod situations;
 mod steps;
@@ -18,17 +21,19 @@ use serde::Serialize;
 
 use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::initial_state::InitialPageState;
-use crate::page::narration::flags::Health;
+use crate::page::narration::cursor::PageCursor;
 use crate::page::narration::handovers::MigrationPeriods;
+use crate::page::narration::membership::Memberships;
 use crate::page::narration::milestones::{Milestone, TimeBarLabel};
-use crate::page::narration::replay::PageReplay;
 use crate::page::narration::situations::Situations;
 use crate::page::narration::steps::NarrationStep;
 use crate::page::selection::ShownNodes;
 use crate::page::service::PageService;
 use crate::page::write_outages::WriteOutage;
 use sim_analysis::trace::formatter::{self, EventFormatter};
-use sim_analysis::trace::{EventKind, Outage, RowContent, Timeline, TimelineRow, Trace};
+use sim_analysis::trace::{
+    EventKind, Outage, PeerHealth, ProcessState, RowContent, Timeline, TimelineRow, Trace,
+};
 use sim_core::Millis;
 use sim_engine::NodeNo;
 use sim_node::Notice;
@@ -52,6 +57,9 @@ pub(super) struct NarrationInput<'a> {
 pub(super) struct PageNarration {
     is_large: bool,
     steps: Vec<NarrationStep>,
+    /// The steps as they are before later events extend or summarise them. These give the caption
+    /// of their time, but the user does not stop at them.
+    interim: Vec<NarrationStep>,
     milestones: Vec<TimeBarLabel>,
     handovers: Vec<MigrationPeriods>,
     #[serde(flatten)]
@@ -63,13 +71,17 @@ impl PageNarration {
         let context = NarrationContext::new(input);
         let mut steps = steps::find(&context);
         captions::write(&context, &mut steps);
-        let steps = series::summarise(&context, steps);
+        let stages = series::summarise(&context, steps);
 
+        let milestones = milestones::labels(&context, &stages);
+        let situations = Situations::of(&context, &stages);
+        let (interim, steps) = stages.into_iter().partition(|stage| stage.is_interim);
         PageNarration {
             is_large: context.is_large,
-            milestones: milestones::labels(&context, &steps),
-            situations: Situations::of(&context, &steps),
+            milestones,
+            situations,
             steps,
+            interim,
             handovers: context.handovers,
         }
     }
@@ -85,6 +97,7 @@ struct NarrationContext<'a> {
     hides_nodes: bool,
     is_large: bool,
     handovers: Vec<MigrationPeriods>,
+    memberships: Memberships<'a>,
     /// The timeline's row for each command and fault, by the index of its event in the story.
     rows: BTreeMap<usize, &'a TimelineRow>,
     /// The milestones, by the index of their event on the page.
@@ -117,7 +130,8 @@ impl<'a> NarrationContext<'a> {
             members: directory.members().filter(|&node| input.selected.contains(node)).collect(),
             hides_nodes: directory.members().any(|node| !input.selected.contains(node)),
             is_large: directory.members().count() > UNGROUPED_MAX,
-            handovers: handovers::find(input.events),
+            handovers: handovers::find(input),
+            memberships: Memberships::of(input),
             rows,
             milestones: milestones::of_timeline(input),
             timeouts,
@@ -156,23 +170,21 @@ impl<'a> NarrationContext<'a> {
     }
 
     /// Returns true if `node` counts a quorum against `peer` at a time, without marking it as FAIL.
-    fn has_unchecked_quorum(
-        &self,
-        state: &PageReplay<'_>,
-        at: u64,
-        node: NodeNo,
-        peer: NodeNo,
-    ) -> bool {
-        let view = state.node(node);
+    fn has_unchecked_quorum(&self, cursor: &PageCursor<'_>, node: NodeNo, peer: NodeNo) -> bool {
+        let playback = &cursor.playback;
         if self.source.trace.is_real()
-            || view.process == replay::ReplayedProcess::Paused
-            || view.health(peer) != Health::Pfail
-            || view.report_count(peer) < view.quorum.needed
+            || playback.process(node) == ProcessState::Paused
+            || playback.peer_health(node, peer) != Some(PeerHealth::Suspected)
         {
             return false;
         }
+        let (count, needed) = playback.failure_reports(node, peer);
+        if count < needed {
+            return false;
+        }
 
-        let mut same_instant = self.events[state.applied..].iter().take_while(|it| it.at == at);
+        let now = playback.now().0;
+        let mut same_instant = self.events[cursor.applied..].iter().take_while(|it| it.at == now);
         !same_instant.any(|event| {
             matches!(event.what, PageEventKind::Fail { .. })
                 && (event.what.node(), event.what.subject()) == (Some(node), Some(peer))

@@ -22,7 +22,8 @@ const SMALL_CLUSTER_ACTIONS: [SummaryAction; 5] = [
     SummaryAction::StartServing,
 ];
 
-/// Returns the steps without the middle of each long series.
+/// Returns all stages of the steps in time order. The middle of each long series becomes interim,
+/// or is left out in a large cluster.
 pub(super) fn summarise(
     context: &NarrationContext<'_>,
     mut steps: Vec<NarrationStep>,
@@ -30,26 +31,51 @@ pub(super) fn summarise(
     let mut omitted =
         if context.is_large { slots_of_promotions(context, &steps) } else { BTreeSet::new() };
     for series in find_series(context, &steps) {
-        let [first, ref middle @ .., last] = series[..] else { continue };
+        let [first, ref middle @ .., _] = series[..] else { continue };
         omitted.extend(middle);
 
         // Availability changes need no summary, because the last caption covers all slots.
-        let Some(action) = action_of(&context.first_event(&steps[first]).what) else { continue };
-        steps[last].series = series
-            .iter()
-            .map(|&index| (steps[index].at, steps[index].caption.what.clone()))
-            .collect();
-        steps[last].caption = summary(context, action, &steps[first], &steps[last]);
+        if let Some(action) = action_of(&context.first_event(&steps[first]).what) {
+            add_summaries(context, action, &series, &mut steps);
+        }
     }
 
     // The start and the end of an outage always have a step.
     omitted.retain(|&index| steps[index].has_outage == steps[index - 1].has_outage);
-    steps
-        .into_iter()
-        .enumerate()
-        .filter(|(index, _)| !omitted.contains(index))
-        .map(|(_, step)| step)
-        .collect()
+    let mut stages = Vec::new();
+    for (index, mut step) in steps.into_iter().enumerate() {
+        stages.append(&mut step.stages);
+        step.is_interim = omitted.contains(&index);
+        if !step.is_interim || !context.is_large {
+            stages.push(step);
+        }
+    }
+    stages
+}
+
+/// Replaces the caption of each step that ends a series, or would if the run ended after it.
+fn add_summaries(
+    context: &NarrationContext<'_>,
+    action: SummaryAction,
+    series: &[usize],
+    steps: &mut [NarrationStep],
+) {
+    let first_event = steps[series[0]].events.iter().min().expect("a step has an event");
+    let since = context.events[*first_event].at;
+    let length_min = if context.is_large { series.len() } else { SERIES_MIN };
+
+    let mut headlines = Vec::new();
+    for &index in series {
+        let step = &mut steps[index];
+        let headline = (step.at, step.caption.what.clone());
+        if headlines.len() + 1 >= length_min {
+            for stage in &mut step.stages {
+                summarise_stage(context, action, since, &headlines, stage);
+            }
+            summarise_stage(context, action, since, &headlines, step);
+        }
+        headlines.push(headline);
+    }
 }
 
 /// Returns the indices of the steps in each series.
@@ -105,13 +131,14 @@ fn find_series(context: &NarrationContext<'_>, steps: &[NarrationStep]) -> Vec<V
     all
 }
 
-fn summary(
+/// `earlier` has the time and the headline of each step of the series that precedes `last`.
+fn summarise_stage(
     context: &NarrationContext<'_>,
     action: SummaryAction,
-    first: &NarrationStep,
-    last: &NarrationStep,
-) -> StepCaption {
-    let since = context.events[*first.events.iter().min().expect("a step has an event")].at;
+    since: u64,
+    earlier: &[(u64, String)],
+    last: &mut NarrationStep,
+) {
     let begin = context.events.partition_point(|event| event.at < since);
     let events = context.events[begin..last.end]
         .iter()
@@ -126,7 +153,9 @@ fn summary(
     if context.hides_nodes {
         reason.push(context.formatter.explain(Explanation::PartialCount));
     }
-    StepCaption { what: context.sentence(&clause), why: reason.join(" "), effect: None }
+    last.series = [earlier, &[(last.at, last.caption.what.clone())]].concat();
+    last.caption =
+        StepCaption { what: context.sentence(&clause), why: reason.join(" "), effect: None };
 }
 
 /// Returns the slot changes that only complete a promotion. They are steps of their own if another

@@ -2,18 +2,23 @@
 //! it cannot outlive the facts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::Peekable;
+use std::vec::IntoIter;
 
 use serde::Serialize;
 
 use crate::page::event::PageEventKind as Kind;
-use crate::page::narration::NarrationContext;
-use crate::page::narration::flags::{FailureFlagMap, Health, PendingPing};
-use crate::page::narration::replay::{PageReplay, ReplayedNode, ReplayedProcess};
+use crate::page::narration::cursor::PageCursor;
 use crate::page::narration::steps::NarrationStep;
-use sim_analysis::trace::formatter::{Explanation, StatusMessage};
-use sim_analysis::trace::{Cuts, EventKind, Outage, PhaseKind};
-use sim_core::{SlotSet, Span, Time};
+use crate::page::narration::{NarrationContext, NarrationInput};
+use sim_analysis::trace::formatter::{Explanation, MembershipPhrase, StatusMessage};
+use sim_analysis::trace::{
+    ActivityChange, ElectionProgress, EventKind, FailureFlags, FlagIndex, NodeActivity,
+    OutagePhase, PeerHealth, PendingPing, PhaseKind, Playback, ProcessState,
+};
+use sim_core::{SlotSet, Time};
 use sim_engine::NodeNo;
+use sim_node::NodeRole;
 
 /// An unanswered ping is described once it has been pending for this many microseconds.
 const PING_WAIT_MIN: u64 = 50_000;
@@ -22,6 +27,8 @@ const ELAPSED_PLACEHOLDER: &str = "{waited}";
 const DETAILS_MAX: usize = 2;
 /// In a large cluster, quorums are only counted while at most this many peers are suspected.
 const COUNTED_PEERS_MAX: usize = 4;
+
+type NodesByPhrase = BTreeMap<MembershipPhrase, Vec<NodeNo>>;
 
 #[derive(Serialize, Default)]
 pub(super) struct Situations {
@@ -47,11 +54,16 @@ struct Situation {
 
 impl Situations {
     pub(super) fn of(context: &NarrationContext<'_>, steps: &[NarrationStep]) -> Situations {
-        let mut pending = change_points(context, steps);
+        let NarrationInput { trace, timeline, .. } = context.source;
+        let phases = OutagePhase::without_hindsight(trace, timeline.time_origin);
+        let playback = Playback::of(trace).indexing_flags(context.members.iter().copied());
+        let mut pending = change_points(context, steps, &phases);
         let mut writer = SituationWriter {
             run: context,
-            state: PageReplay::new(context),
-            cuts: Cuts::default(),
+            cursor: PageCursor::new(context, playback),
+            phases,
+            activity_changes: trace.activity_changes().into_iter().peekable(),
+            activities: BTreeMap::new(),
             network: None,
             now: 0,
         };
@@ -80,6 +92,7 @@ impl Situations {
 fn change_points(
     context: &NarrationContext<'_>,
     steps: &[NarrationStep],
+    phases: &[OutagePhase],
 ) -> BTreeSet<(u64, usize)> {
     let zero = context.source.timeline.time_origin.0;
     let mut times = BTreeSet::new();
@@ -94,7 +107,7 @@ fn change_points(
     times.extend(context.handovers.iter().map(|period| period.to + 1));
     times.extend(context.timeouts.keys().map(|&(_, at)| at));
     times.extend(context.source.trace.task_times().iter().map(|time| time.0));
-    for phase in context.source.outages.iter().flat_map(|outage| &outage.phases) {
+    for phase in phases {
         times.extend([phase.from.0, phase.to.0]);
     }
 
@@ -110,40 +123,50 @@ fn point_at(context: &NarrationContext<'_>, at: u64) -> (u64, usize) {
 
 struct SituationWriter<'a> {
     run: &'a NarrationContext<'a>,
-    state: PageReplay<'a>,
-    cuts: Cuts,
+    cursor: PageCursor<'a>,
+    phases: Vec<OutagePhase>,
+    activity_changes: Peekable<IntoIter<ActivityChange>>,
+    activities: BTreeMap<NodeNo, Option<NodeActivity>>,
     /// The state of the network, if any path is cut.
     network: Option<StatusMessage<'static>>,
     now: u64,
 }
 
-impl SituationWriter<'_> {
+impl<'a> SituationWriter<'a> {
     fn advance(&mut self, now: u64, count: usize) {
-        let directory = &self.run.source.trace.plan.roster;
-        let mut has_fault = false;
-        for event in &self.run.events[self.state.applied..count] {
-            if let Some(EventKind::Fault(fault)) = self.run.event_kind(event) {
-                self.cuts.apply(fault, directory.members());
-                has_fault = true;
-            }
+        let mut passed = self.run.events[self.cursor.applied..count].iter();
+        let has_fault =
+            passed.any(|event| matches!(self.run.event_kind(event), Some(EventKind::Fault(_))));
+        self.cursor.advance(now, count);
+        self.now = now;
+        while let Some(change) = self.activity_changes.next_if(|change| change.at.0 <= now) {
+            self.activities.insert(change.node, change.activity);
         }
-        if self.cuts.is_empty() {
+
+        let cuts = self.cursor.playback.cuts();
+        if cuts.is_empty() {
             self.network = None;
-        } else if has_fault {
-            let is_split = self.cuts.separates(directory.members());
+        } else if has_fault || self.network.is_none() {
+            let is_split = cuts.separates(self.run.source.trace.plan.roster.members());
             self.network =
                 Some(if is_split { StatusMessage::Partitioned } else { StatusMessage::PartlyCut });
         }
+    }
 
-        self.state.advance(count);
-        self.now = now;
+    fn state(&self) -> &Playback<'a> {
+        &self.cursor.playback
+    }
+
+    fn flag_index(&self) -> &FlagIndex {
+        self.state().flags()
     }
 
     /// Returns the next time at which the situation changes even without an event.
     fn next_deadline(&self) -> Option<u64> {
-        let elections = self.run.members.iter().filter_map(|&node| self.state.node(node).election);
-        let ping = self.state.flags.pending_pings.first().map(|ping| ping.since + PING_WAIT_MIN);
-        elections.map(|election| election.until + 1).chain(ping).filter(|&at| at > self.now).min()
+        let members = self.run.members.iter();
+        let elections = members.filter_map(|&node| self.state().election_deadline(node));
+        let ping = self.flag_index().oldest_ping().map(|ping| ping.since.0 + PING_WAIT_MIN);
+        elections.map(|until| until.0 + 1).chain(ping).filter(|&at| at > self.now).min()
     }
 
     fn describe(&self, last_step: Option<&NarrationStep>) -> Situation {
@@ -171,18 +194,22 @@ impl SituationWriter<'_> {
 
         let source = self.run.source;
         let tasks = source.trace.task_statuses(Time(self.now), &source.timeline.names);
-        let fault = format!("{} {}", self.fault(), tasks.join(" ")).trim().to_owned();
+        let non_members = self.non_members();
+        let mut sentences =
+            [vec![self.fault()], self.activities(), tasks, self.membership(&non_members)].concat();
+        sentences.retain(|sentence| !sentence.is_empty());
+        let fault = sentences.join(" ");
         if let Some(period) = self.run.handovers_in(self.now, self.now) {
-            let reason =
-                self.run.formatter.explain(Explanation::HandoverDowntime(Span(period.longest_gap)));
+            let gap = period.longest_gap_until(self.now).map(Explanation::HandoverDowntime);
+            let reason = gap.map(|gap| self.run.formatter.explain(gap)).unwrap_or_default();
             return situation(
                 &format!("{fault} {}", self.text(StatusMessage::SlotsMoving)),
                 reason,
             );
         }
 
-        let service = self.state.service;
-        let mut details = self.details();
+        let service = self.cursor.service;
+        let mut details = self.details(&non_members);
         if !fault.is_empty() || !details.is_empty() || service.has_outage {
             if details.is_empty() && !self.run.hides_nodes {
                 details.push(self.text(StatusMessage::NoFlags));
@@ -194,14 +221,14 @@ impl SituationWriter<'_> {
         }
 
         // A node can stop responding without being down, for example during a slow command.
-        if !self.state.flags.pending_pings.is_empty() {
+        if self.flag_index().oldest_ping().is_some() {
             return self.awaiting_pong(service.headline.clone());
         }
         let reason = match last_step {
             Some(_) => service.headline.clone(),
             None => self.text(StatusMessage::Introduction(&self.run.source.trace.servers())),
         };
-        if self.nodes_where(ReplayedNode::is_up).is_empty() {
+        if self.running_nodes().is_empty() {
             return situation(&self.text(StatusMessage::NoneStarted), reason);
         }
         situation(&self.text(StatusMessage::Healthy), reason)
@@ -209,23 +236,24 @@ impl SituationWriter<'_> {
 
     /// Returns true if a step is a fault that is still in effect and has not led to any flag.
     fn is_undetected(&self, step: &NarrationStep) -> bool {
-        if step.next_event.is_some_and(|next| self.state.applied > next) {
+        if step.next_event.is_some_and(|next| self.cursor.applied > next) {
             return false;
         }
         match self.run.first_event(step).what {
             Kind::Partition { .. } | Kind::Cut(_) => {
-                let running = self.nodes_where(ReplayedNode::is_up);
+                let running = self.running_nodes();
                 self.network.is_some()
                     && running.len() > 1
-                    && !running.iter().any(|&node| self.state.flags.is_flagged(node))
+                    && !running.iter().any(|&node| self.flag_index().is_flagged(node))
             }
             Kind::Down { .. } => {
                 let mut nodes =
                     step.events.iter().filter_map(|&index| self.run.events[index].what.node());
-                !self.nodes_where(ReplayedNode::is_up).is_empty()
+                !self.running_nodes().is_empty()
                     && nodes.all(|node| {
                         self.run.source.selected.contains(node)
-                            && !self.state.flags.is_flagged(node)
+                            && !self.run.memberships.is_outside(node, self.cursor.applied)
+                            && !self.flag_index().is_flagged(node)
                     })
             }
             _ => false,
@@ -235,8 +263,10 @@ impl SituationWriter<'_> {
     /// Explains a headline with the oldest unanswered ping.
     fn awaiting_pong(&self, what: String) -> Situation {
         let timeout = |node| self.run.timeout(node, self.now).span();
-        match self.state.flags.pending_pings.first() {
-            Some(&PendingPing { since, node, peer }) if self.now >= since + PING_WAIT_MIN => {
+        match self.flag_index().oldest_ping() {
+            Some(PendingPing { since, node, peer }) if self.now >= since.0 + PING_WAIT_MIN => {
+                // The page knows nothing before its time zero.
+                let since = since.max(self.run.source.timeline.time_origin).0;
                 let reason = self.text(StatusMessage::UnansweredPing {
                     node,
                     peer,
@@ -246,7 +276,7 @@ impl SituationWriter<'_> {
                 Situation { what, why: reason, since: Some(since), ..Situation::default() }
             }
             _ => {
-                let mut timeouts = self.nodes_where(ReplayedNode::is_up).into_iter().map(timeout);
+                let mut timeouts = self.running_nodes().into_iter().map(timeout);
                 let common = timeouts.next().filter(|&first| timeouts.all(|other| other == first));
                 situation(&what, self.text(StatusMessage::NodeTimeout(common)))
             }
@@ -256,28 +286,87 @@ impl SituationWriter<'_> {
     /// Describes the nodes that are down, or else the paths that are cut. The result may be empty.
     fn fault(&self) -> String {
         let members = self.run.source.trace.plan.roster.members();
-        let down = Vec::from_iter(members.filter(|&node| self.state.node(node).has_stopped()));
+        let down = Vec::from_iter(members.filter(|&node| {
+            matches!(self.state().process(node), ProcessState::Down | ProcessState::Paused)
+        }));
         if down.is_empty() {
             return self.network.map(|status| self.text(status)).unwrap_or_default();
         }
-        if down.iter().all(|&node| self.state.node(node).process == ReplayedProcess::Paused) {
+        if down.iter().all(|&node| self.state().process(node) == ProcessState::Paused) {
             return self.text(StatusMessage::Paused(&down));
         }
         self.text(StatusMessage::Down(&down))
     }
 
+    /// Describes the running nodes that are busy with something other than their data.
+    fn activities(&self) -> Vec<String> {
+        let nodes_with = |activity| {
+            let mut nodes = self.running_nodes();
+            nodes.retain(|node| self.activities.get(node) == Some(&Some(activity)));
+            Some(nodes).filter(|nodes| !nodes.is_empty())
+        };
+        let mut sentences = Vec::new();
+        if self.activities.values().all(Option::is_none) {
+            return sentences;
+        }
+        if let Some(nodes) = nodes_with(NodeActivity::ShuttingDown) {
+            sentences.push(self.text(StatusMessage::ShuttingDown(&nodes)));
+        }
+        if let Some(nodes) = nodes_with(NodeActivity::Blocked) {
+            sentences.push(self.text(StatusMessage::Blocked(&nodes)));
+        }
+        sentences
+    }
+
+    /// Groups the nodes that have run, but are not simply members.
+    fn non_members(&self) -> NodesByPhrase {
+        let mut groups = NodesByPhrase::new();
+        for &node in &self.run.members {
+            let phrase = self.run.memberships.phrase(node, self.cursor.applied);
+            if phrase != MembershipPhrase::Joined && self.state().node(node).id().is_some() {
+                groups.entry(phrase).or_default().push(node);
+            }
+        }
+        groups
+    }
+
+    fn membership(&self, non_members: &NodesByPhrase) -> Vec<String> {
+        let is_fresh = |&node: &NodeNo| {
+            self.run.memberships.phrase(node, self.cursor.applied) == MembershipPhrase::Outside
+        };
+        if let Some(nodes) = non_members.get(&MembershipPhrase::Outside)
+            && nodes.len() > 1
+            && self.run.members.iter().all(is_fresh)
+        {
+            return vec![self.text(StatusMessage::NoClusterYet(nodes))];
+        }
+
+        let groups = non_members.iter().take(DETAILS_MAX);
+        groups.map(|(&phrase, nodes)| self.text(StatusMessage::Membership(nodes, phrase))).collect()
+    }
+
     /// Returns the most important sentences about an unhealthy cluster.
-    fn details(&self) -> Vec<String> {
-        let mut details = Vec::from_iter(self.state.service.causes.first().cloned());
+    fn details(&self, non_members: &NodesByPhrase) -> Vec<String> {
+        let mut details = Vec::from_iter(self.cursor.service.causes.first().cloned());
         let unchecked = self
             .unchecked_quorums()
             .first()
             .map(|&(node, peer)| self.text(StatusMessage::QuorumUnchecked { node, peer }));
         details.extend(self.election().or(unchecked).or_else(|| self.phase()));
-        for (flags, is_fail) in [(&self.state.flags.fail, true), (&self.state.flags.pfail, false)] {
+        for (flags, is_fail) in [(&self.flag_index().fail, true), (&self.flag_index().pfail, false)]
+        {
             if details.len() < DETAILS_MAX {
                 details.extend(self.flags(flags, is_fail));
             }
+        }
+
+        // The node tables explain why a node outside the cluster refuses clients.
+        if let Some(nodes) = non_members.values().next() {
+            let NarrationContext { memberships, formatter, .. } = self.run;
+            let tables = memberships.explain(nodes, self.cursor.applied, self.state(), formatter);
+            let has_members = non_members.values().flatten().count() < self.running_nodes().len();
+            let position = if has_members { details.len() } else { 0 };
+            details.splice(position..position, tables);
         }
         details.extend(self.refusal());
         details.truncate(DETAILS_MAX);
@@ -286,7 +375,7 @@ impl SituationWriter<'_> {
 
     /// Returns each node that has not checked its quorum against a peer yet, with that peer.
     fn unchecked_quorums(&self) -> Vec<(NodeNo, NodeNo)> {
-        let suspected = &self.state.flags.pfail.by_peer;
+        let suspected = self.flag_index().pfail.by_peer();
         if self.run.is_large && suspected.len() > COUNTED_PEERS_MAX {
             return Vec::new();
         }
@@ -295,28 +384,32 @@ impl SituationWriter<'_> {
         for (&peer, nodes) in suspected {
             pairs.extend(nodes.iter().map(|&node| (node, peer)));
         }
-        pairs.retain(|&(node, peer)| {
-            self.run.has_unchecked_quorum(&self.state, self.now, node, peer)
-        });
+        pairs.retain(|&(node, peer)| self.run.has_unchecked_quorum(&self.cursor, node, peer));
         pairs
     }
 
     fn election(&self) -> Option<String> {
-        let asking = self.nodes_where(|node| {
-            node.is_up()
-                && node
-                    .election
-                    .is_some_and(|election| election.has_started && self.now <= election.until)
-        });
+        let state = self.state();
+        let mut asking = Vec::new();
+        let mut waiting = Vec::new();
+        for &node in &self.run.members {
+            let Some(progress) = state.election_progress(node) else { continue };
+            let is_current = state.election_deadline(node) >= Some(Time(self.now));
+            let master = state.master_of(node).and_then(|master| state.peer_health(node, master));
+            match progress {
+                ElectionProgress::RequestedVotes { .. } if is_current => asking.push(node),
+                ElectionProgress::Scheduled(_)
+                    if is_current || master == Some(PeerHealth::Failed) =>
+                {
+                    waiting.push(node);
+                }
+                _ => {}
+            }
+        }
+
         if !asking.is_empty() {
             return Some(self.text(StatusMessage::AwaitingVotes(&asking)));
         }
-
-        let waiting = self.nodes_where(|node| {
-            let Some(election) = node.election else { return false };
-            let is_needed = node.master.is_some_and(|master| node.health(master) == Health::Fail);
-            node.is_up() && !election.has_started && (is_needed || self.now <= election.until)
-        });
         if waiting.is_empty() {
             return None;
         }
@@ -324,51 +417,58 @@ impl SituationWriter<'_> {
     }
 
     fn phase(&self) -> Option<String> {
-        match Outage::phase_kind_at(self.run.source.outages, Time(self.now))? {
-            // The outage may begin with a later event of this instant.
-            _ if !self.state.service.has_outage => None,
+        match OutagePhase::kind_at(&self.phases, Time(self.now))? {
+            // The scenario's clients may not share the outage of the majority side.
+            _ if !self.cursor.service.has_outage => None,
             // The flags show this phase better.
             PhaseKind::AwaitingQuorum { .. } => None,
             kind => Some(self.text(StatusMessage::Phase(kind))),
         }
     }
 
-    fn flags(&self, flags: &FailureFlagMap, is_fail: bool) -> Vec<String> {
+    fn flags(&self, flags: &FailureFlags, is_fail: bool) -> Vec<String> {
         let describe = |peers: &[NodeNo], nodes: Option<&BTreeSet<NodeNo>>| {
             let nodes = nodes.map(|nodes| Vec::from_iter(nodes.iter().copied()));
             self.text(StatusMessage::Flagged { peers, is_fail, by: nodes.as_deref() })
         };
-        let Some(first) = flags.by_peer.values().next() else { return Vec::new() };
+        let Some(first) = flags.by_peer().values().next() else { return Vec::new() };
 
         // "A and B are flagged by C and D" implies that each of them flags both.
         let is_uniform = flags.are_uniform();
-        if is_uniform || flags.by_peer.len() > DETAILS_MAX {
+        if is_uniform || flags.by_peer().len() > DETAILS_MAX {
             return vec![describe(
-                &Vec::from_iter(flags.by_peer.keys().copied()),
+                &Vec::from_iter(flags.by_peer().keys().copied()),
                 is_uniform.then_some(first),
             )];
         }
-        flags.by_peer.iter().map(|(&peer, nodes)| describe(&[peer], Some(nodes))).collect()
+        flags.by_peer().iter().map(|(&peer, nodes)| describe(&[peer], Some(nodes))).collect()
     }
 
     fn refusal(&self) -> Option<String> {
-        let nodes = self.nodes_where(|node| node.is_up() && !node.is_ok);
-        let state = self.state.node(*nodes.first()?);
+        let mut nodes = self.running_nodes();
+        nodes.retain(|&node| !self.state().node(node).state_ok());
+        let first = *nodes.first()?;
+        if nodes.iter().all(|&node| self.run.memberships.is_outside(node, self.cursor.applied)) {
+            return None;
+        }
         let text = self.text(StatusMessage::ClusterDown(&nodes));
-        if nodes.len() > 1 || state.process == ReplayedProcess::Starting {
+        // A node has no role until it has read its nodes.conf.
+        if nodes.len() > 1 || self.state().node(first).role() == NodeRole::Unknown {
             return Some(text);
         }
 
         // The view of one node can have a gap even though the slots are served.
-        let gaps = SlotSet::full().without(&state.slots_of(|_| true));
+        let gaps = SlotSet::full().without(&self.state().slots_where(first, |_| true));
         if gaps.is_empty() {
             return Some(text);
         }
-        Some(format!("{text} {}", self.text(StatusMessage::Unassigned(nodes[0], &gaps))))
+        Some(format!("{text} {}", self.text(StatusMessage::Unassigned(first, &gaps))))
     }
 
-    fn nodes_where(&self, matches: impl Fn(&ReplayedNode) -> bool) -> Vec<NodeNo> {
-        self.run.members.iter().copied().filter(|&node| matches(self.state.node(node))).collect()
+    /// Returns the displayed nodes that are neither down nor paused.
+    fn running_nodes(&self) -> Vec<NodeNo> {
+        let members = self.run.members.iter().copied();
+        members.filter(|&node| self.state().process(node) == ProcessState::Running).collect()
     }
 
     fn text(&self, status: StatusMessage<'_>) -> String {

@@ -212,7 +212,7 @@ fn a_caption_claims_no_more_than_the_run_shows() {
             ("kill 7001", &["--nodes", "7000"][..], "7001 is down. All", "No running node has"),
             ("pause 7003, wait 100ms, kill 7003", &[], "7003 is killed.", "7003 is paused."),
             ("isolate 7000, wait 5s, isolate 7004", &[], "7004 | ", "7005. No node has noticed"),
-            ("kill 7000, wait 100ms, restart 7004", &[], "waits 2 s", "waits 0"),
+            ("kill 7000, wait 100ms, restart 7004", &[], "wait 2 s", "wait 0"),
             (mixed, &[], "unanswered for its node timeout", "unanswered for 9 s"),
         ],
     ) {

@@ -3,6 +3,7 @@
 
 import { reporters } from "./picture.mjs";
 import { everySlot } from "./replay.mjs";
+import { waitClaims } from "./waits.mjs";
 
 // Returns true if a list such as "7000 and 7001" or "5 nodes" names only these nodes.
 function isAmong({ run }, list, nodes) {
@@ -45,11 +46,19 @@ export function stateClaims(world) {
       list,
       where(({ up, election }) => up && election === phase),
     );
-  const isOfPhase = (sentence) =>
-    service.has_outage &&
-    run.outcome.phases.some(
-      ({ text, from_us, to_us }) => text.split(". ").includes(sentence) && from_us <= world.at && world.at < to_us,
+  const isIn = (status) => (list) =>
+    isAmong(
+      world,
+      list,
+      where(({ membership }) => (membership?.status ?? "outside") === status),
     );
+  const isBusyWith = (kind) => (list) =>
+    isExactly(
+      world,
+      list,
+      where(({ up, activity }) => up && activity === kind),
+    );
+  const listOf = (name, field) => nodes[nodeOf(name)]?.membership?.[field] ?? [];
   const isFault = ({ is }) => ["down", "partition", "cut"].includes(is);
   // A node that has never run is neither down nor unhealthy.
   const hasStopped = ({ up, how }) => !up && how !== null;
@@ -170,11 +179,23 @@ export function stateClaims(world) {
           );
         }),
     ],
+    [/^(.+) (?:is|are) shutting down\.$/, isBusyWith("shutting-down")],
+    [/^(.+) (?:is|are) blocked\.$/, isBusyWith("blocked")],
+    ...waitClaims(world),
+    [/^(.+) do not form a cluster yet\.$/, (list) => isIn("outside")(list) && !nodes.some(({ membership }) => membership)],
+    [/^(.+) (?:is|are) not in a cluster yet\.$/, isIn("outside")],
+    [/^(.+) (?:has|have) (?:been removed from the cluster|(?:a new ID|new IDs) that .*)\.$/, isIn("outside")],
+    [/^(.+) (?:is|are) joining the cluster\.$/, isIn("joining")],
+    [/^(.+) (?:is|are) (?:being forgotten|leaving the cluster)\.$/, isIn("leaving")],
     [
-      new RegExp(`^(${run.outcome.phases.map(({ name }) => name).join("|")}): (.*)\\.$`, "i"),
-      (_, text) => isOfPhase(text),
+      /^(.+) (?:does|do) not know (.+) yet\.$/,
+      (list, peers) => isExactly(world, list, listOf(peers, "unknown_to")) || isExactly(world, peers, listOf(list, "lacks")),
     ],
-    [/^((?:Redis|Valkey) [\d.]+ (?:fixes this|staggers elections).*)\.$/, isOfPhase],
+    [/^(.+) still knows? (\S+)\.$/, (list, peer) => isExactly(world, list, listOf(peer, "known_to"))],
+    [
+      /^(.+) knows? no other node and no slots, so /,
+      (list) => isIn("outside")(list) && isAmong(world, list, where(({ assigned }) => !assigned.some(Boolean))),
+    ],
     [/^Nodes that are not shown/, () => run.nodes.some((node) => node.left_out)],
     // These sentences hold at any time.
     [/^Its node timeout is|^A node flags a peer as PFAIL once|^Each master serves|^A replica copies/, () => true],
@@ -212,6 +233,17 @@ const HEADLINES = [
   ["yields", /^(.+) pauses writes so that /],
   ["migrated", /^(.+) migrates from /],
   ["moves-at-once", /^(.+) (?:starts importing|fails to import) /, "to"],
+  ...[
+    ["joining", "(?:is|are) joining the cluster"],
+    ["member", "(?:has|have) joined the cluster"],
+    ["leaving", "(?:is|are) (?:being forgotten|leaving the cluster)"],
+    ["outside", "(?:(?:has|have) (?:been removed from the cluster|a new ID .*|new IDs .*)|(?:is|are) not in a cluster yet)"],
+  ].map(([status, predicate]) => [
+    "membership",
+    new RegExp(`^(.+) ${predicate}\\.$`),
+    "node",
+    ({ membership }) => membership.status === status,
+  ]),
   ["role", /^(.+) becomes a replica of /],
   ["slots", /^(.+) gets .*slots? ?/],
   ["slots", / moves? from \S+ to (\S+)\.$/],

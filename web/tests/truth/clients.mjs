@@ -8,7 +8,7 @@ const hasNoMajority = (world, node) =>
 function isPlaceTrue({ centre, note }, beside, screen, { members, cuts, nodeOf }) {
   const sideOf = (node) => sideAt(screen, screen.nodes[members.indexOf(node)].centre);
   if (beside !== null)
-    return sideAt(screen, centre) === sideOf(beside) && nodeOf(note.replace("beside ", "")) === beside;
+    return sideAt(screen, centre) === sideOf(beside) && nodeOf(/^beside ([^\s,]+)/.exec(note)?.[1]) === beside;
 
   const reached = members.filter((node) => !cuts.has(`clients ${node}`) && !cuts.has(`${node} clients`));
   const sides = [...new Set(reached.map(sideOf))];
@@ -60,9 +60,9 @@ function isVerdictTrue(verdict, write, world) {
   const [, lost, writer] = /^✕ lost: (.*?)…? on ([^\s,]+)(?:, and \d+ more)?$/.exec(verdict) ?? [];
   if (lost) return state?.is === "lost" && write.text.startsWith(lost) && nodeOf(writer) === write.node;
 
-  const [, master, origin, missing] = /^! not safe: (\S+) lacks (\S+)'s (.*?)…?$/.exec(verdict) ?? [];
+  const [, master, origin, missing] = /^! not safe: (\S+) lacks (?:(\S+)'s|its own) (.*?)…?$/.exec(verdict) ?? [];
   if (missing) {
-    const isThisWrite = write.text.startsWith(missing) && nodeOf(origin) === write.node;
+    const isThisWrite = write.text.startsWith(missing) && nodeOf(origin ?? master) === write.node;
     return isThisWrite && state?.is === "missing" && state.master === nodeOf(master);
   }
 
@@ -77,15 +77,17 @@ function isVerdictTrue(verdict, write, world) {
   return nodes.length > 1 && claim === `on ${nodes.length} nodes`;
 }
 
-function isRequestTrue({ line, verdicts }, { node, command, reply }, world) {
+function isRequestTrue({ line, note, verdicts }, { node, command, reply, writes: own }, world) {
   const [, name, typed, answer] = /^(\S+)> (.*?)…? → (.*?)…?$/s.exec(line);
   const writes = world.run.requests.flatMap((request) => request.writes);
   const isAnswered = reply && reply.at <= world.at;
   const replies = isAnswered
     ? [reply.first_line.replace("Could not connect", "no connection"), `${reply.lines} lines`]
     : [];
+  const [, server = name] = /redirected to (\S+)$/.exec(note) ?? [];
   return (
     world.nodeOf(name) === node &&
+    world.nodeOf(server) === (isAnswered && own.length ? own[0].node : node) &&
     command.startsWith(typed) &&
     (answer ? replies.some((text) => text.includes(answer)) : !isAnswered || !reply.first_line) &&
     verdicts.every((verdict) => writes.some((write) => isVerdictTrue(verdict, write, world)))
@@ -96,7 +98,14 @@ export function clientErrors(screen, world) {
   const writers = world.run.writers.filter(({ switches }) => switches[0][0] <= world.at);
   const requests = world.run.requests.filter(({ at }) => at <= world.at);
   if (requests.at(-1)?.at === world.at && requests.at(-2)?.reply?.at === world.at) requests.pop();
-  const latest = [...new Map(requests.map((request) => [request.beside, request])).values()];
+  // Queries that follow a command without a pause do not replace it.
+  const shown = new Map();
+  for (const request of requests) {
+    const [command, previous] = shown.get(request.beside) ?? [];
+    const isFollowUp = request.is_inspection && previous?.reply?.at === request.at && !command.is_inspection;
+    shown.set(request.beside, [isFollowUp ? command : request, request]);
+  }
+  const latest = [...shown.values()].map(([command]) => command);
   if (screen.clients.length !== writers.length + Math.min(2, latest.length))
     return [`${screen.clients.length} clients are drawn`];
 

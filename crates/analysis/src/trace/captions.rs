@@ -4,7 +4,7 @@
 //! as its row, but describes only the actions that have happened so far.
 
 use crate::trace::format::DisplayNames;
-use crate::trace::formatter::milestones::{self, FIRST_SUSPICION, SLOTS_MOVE};
+use crate::trace::formatter::milestones::{self, FIRST_SUSPICION, SLOTS_ASSIGNED, SLOTS_MOVE};
 use crate::trace::formatter::{describe_loss, lost_writes};
 use crate::trace::timeline::annotations::TimelineAnnotations;
 use crate::trace::timeline::builder::{DraftRow, TimelineBuilder};
@@ -173,7 +173,7 @@ fn remove_repeated_labels(captions: &mut [PlaybackCaption]) {
     let mut seen: Vec<&str> = Vec::new();
     for caption in captions {
         match caption.name {
-            Some(name @ (FIRST_SUSPICION | SLOTS_MOVE)) => {
+            Some(name @ (FIRST_SUSPICION | SLOTS_ASSIGNED | SLOTS_MOVE)) => {
                 if seen.contains(&name) {
                     caption.name = None;
                 } else {

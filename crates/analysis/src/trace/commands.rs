@@ -3,11 +3,12 @@
 use std::mem::discriminant;
 use std::sync::Arc;
 
-use crate::trace::EventKind;
+use crate::trace::{EventKind, Trace};
+use sim_core::Time;
 use sim_engine::NodeNo;
 use sim_node::{DataTask, Exit, Notice};
 use sim_runner::{CliStart, Job, PodChange};
-use sim_scenario::step::{CliRunMode, RedisCli};
+use sim_scenario::step::{CliRunMode, Operation, RedisCli, StepKind};
 
 /// The payload of an [`EventKind::Input`] event.
 #[derive(Debug, Clone)]
@@ -15,6 +16,11 @@ pub struct ScriptInput {
     pub text: String,
     /// The redis-cli process that this command starts, or that reads this line.
     pub(super) cli: Option<Arc<RedisCli>>,
+    /// True for a command with `after`, which is how the playground adds the user's commands.
+    pub(super) is_delayed: bool,
+    /// True if the command is meant to change the cluster, and the script does not wait for it. The
+    /// run can end before such a command has had an effect, so that must not matter.
+    pub is_concurrent_operation: bool,
     /// The end of the redis-cli process that this command starts.
     pub(super) exit: Option<CliExit>,
     /// The pod and its change, if the text describes the progress of a pod step.
@@ -23,12 +29,31 @@ pub struct ScriptInput {
 
 impl ScriptInput {
     pub(super) fn new(text: String) -> ScriptInput {
-        ScriptInput { text, cli: None, exit: None, pod_event: None }
+        ScriptInput {
+            text,
+            cli: None,
+            is_delayed: false,
+            is_concurrent_operation: false,
+            exit: None,
+            pod_event: None,
+        }
+    }
+}
+
+/// Returns true if a command is meant to change the cluster in a way that leaves an event.
+pub(super) fn is_operation(cli: &RedisCli) -> bool {
+    match cli.kind() {
+        // The other commands of this kind, such as CONFIG SET, leave none.
+        StepKind::Operation(Operation::Administer) => {
+            cli.admin_command().is_some() || is_named(cli, "save") || is_named(cli, "debug")
+        }
+        kind => kind.changes_cluster(),
     }
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct CliExit {
+    pub(super) at: Time,
     /// The number of events before the exit.
     pub(super) event_count: usize,
     pub(super) outcome: CliOutcome,
@@ -117,9 +142,32 @@ impl RunningClis {
     }
 }
 
+fn is_named(cli: &RedisCli, name: &str) -> bool {
+    cli.command().first().is_some_and(|first| first.eq_ignore_ascii_case(name))
+}
+
+impl Trace<'_> {
+    /// Returns the start and the exit, if any, of each `redis-cli --cluster` that moves slots.
+    #[must_use]
+    pub fn reshard_periods(&self) -> Vec<(Time, Option<Time>)> {
+        let moves_slots = |cli: &RedisCli| {
+            cli.is_cluster_manager() && cli.kind() == StepKind::Operation(Operation::MoveSlots)
+        };
+        let mut periods = Vec::new();
+        for event in &self.events {
+            if let EventKind::Input(input) = &event.kind
+                && input.cli.as_deref().is_some_and(moves_slots)
+            {
+                periods.push((event.at, input.exit.map(|exit| exit.at)));
+            }
+        }
+        periods
+    }
+}
+
 impl RunningCli {
     fn is_named(&self, name: &str) -> bool {
-        self.cli.command().first().is_some_and(|first| first.eq_ignore_ascii_case(name))
+        is_named(&self.cli, name)
     }
 
     fn can_cause(&self, kind: &EventKind) -> bool {

@@ -107,8 +107,23 @@ pub(super) struct PathGroup {
     pub(super) to: Vec<Site>,
 }
 
+/// Returns the groups of the paths that are listed in both directions, and those of the others.
+pub(super) fn group_by_direction(paths: &PathSet) -> (Vec<PathGroup>, Vec<PathGroup>) {
+    let (mut two_way, one_way): (PathSet, PathSet) =
+        paths.iter().partition(|&&(from, to)| paths.contains(&(to, from)));
+
+    // Greedily take the sites with the most peers. Their group covers both directions, so remove all
+    // their paths before grouping again.
+    let mut groups = Vec::new();
+    while let Some(group) = group_paths(&two_way).into_iter().next() {
+        two_way.retain(|(from, to)| !group.from.contains(from) && !group.from.contains(to));
+        groups.push(group);
+    }
+    (groups, group_paths(&one_way))
+}
+
 /// Groups the sources that have the same destinations. The most destinations come first.
-pub(super) fn group_paths(paths: &PathSet) -> Vec<PathGroup> {
+fn group_paths(paths: &PathSet) -> Vec<PathGroup> {
     let mut destinations: BTreeMap<Site, Vec<Site>> = BTreeMap::new();
     for &(from, to) in paths {
         destinations.entry(from).or_default().push(to);

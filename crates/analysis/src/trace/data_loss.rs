@@ -7,7 +7,7 @@ use crate::trace::dual_masters::DualMasterPeriod;
 use crate::trace::format::{DisplayNames, NAMED_NODES_MAX, capitalize, join, slots_phrase, verb};
 use crate::trace::formatter::{self, describe_loss};
 use crate::trace::shard_data::ShardDatasets;
-use crate::trace::writes::{LostScriptWrite, WriteHistory, WriteState};
+use crate::trace::writes::{LossTimes, LostScriptWrite, WriteHistory};
 use crate::trace::{PlaybackCaption, Trace};
 use sim_core::{Span, Time};
 use sim_engine::{
@@ -17,6 +17,9 @@ use sim_node::{DropCause, KeyName};
 use sim_runner::report::count;
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
+
+/// The kind of a row about lost writes of steps.
+pub const LOST_WRITES_KIND: &str = "loses-writes";
 
 /// Losses within this time count as one, as when a master restarts empty and its replica resyncs.
 const LOSS_MERGE_WINDOW: Span = Span::secs(2);
@@ -195,7 +198,8 @@ fn describe_workload_losses(trace: &Trace<'_>) -> String {
 
 /// Returns true if the master that acknowledged a write has not given way to its successor yet.
 fn is_on_old_master(trace: &Trace<'_>, write: &LostScriptWrite) -> bool {
-    dual_master_period_of(trace, write).is_some_and(|dual_period| dual_period.decided_at.is_none())
+    matches!(write.cause, WriteLossCause::Failover { .. } | WriteLossCause::StaleMaster { .. })
+        && LossTimes::new(trace).of(write).is_none()
 }
 
 fn reason_for_loss(trace: &Trace<'_>, write: &LostScriptWrite, names: &DisplayNames) -> String {
@@ -274,27 +278,15 @@ fn undecided_writes(trace: &Trace<'_>) -> Option<String> {
     })
 }
 
-/// Returns the writes of steps that are lost, each with the time of its loss.
-fn dated_losses<'t>(trace: &'t Trace<'_>) -> Vec<(Time, &'t LostScriptWrite)> {
-    let mut losses = Vec::new();
-    for write in trace.script_writes.lost.iter().filter(|write| !is_on_old_master(trace, write)) {
-        let decided_at =
-            dual_master_period_of(trace, write).and_then(|dual_period| dual_period.decided_at);
-        let (acknowledged_at, _) = write.acknowledged;
-        let at = decided_at.or(write.lost_at).unwrap_or(trace.ended_at).max(acknowledged_at);
-        losses.push((at, write));
-    }
-    losses
-}
-
 /// Returns the acknowledged writes of steps. A lost one is lost from the time of its timeline row.
 #[must_use]
 pub fn write_histories(trace: &Trace<'_>) -> Vec<WriteHistory> {
     let mut histories = trace.script_writes.histories.clone();
-    for (lost_at, write) in dated_losses(trace) {
-        let states = &mut histories[write.history].states;
-        states.retain(|&(at, _)| at < lost_at);
-        states.push((lost_at, WriteState::Lost));
+    let mut times = LossTimes::new(trace);
+    for write in &trace.script_writes.lost_so_far {
+        if let Some(at) = times.of(write) {
+            histories[write.history].mark_lost(at, write);
+        }
     }
     histories
 }
@@ -302,21 +294,18 @@ pub fn write_histories(trace: &Trace<'_>) -> Vec<WriteHistory> {
 /// Returns a row for the writes of steps that each event has lost.
 pub(super) fn write_rows(trace: &Trace<'_>, names: &DisplayNames) -> Vec<ClientRow> {
     let mut groups: BTreeMap<(Time, NodeNo), Vec<&LostScriptWrite>> = BTreeMap::new();
-    for (at, write) in dated_losses(trace) {
+    let mut times = LossTimes::new(trace);
+    for write in &trace.script_writes.lost {
+        let Some(at) = times.of(write) else { continue };
         let (_, node) = write.acknowledged;
         groups.entry((at, node)).or_default().push(write);
     }
 
     let mut rows = Vec::new();
     for ((at, _), writes) in groups {
-        let first = writes[0];
-        let text = if writes.len() == 1 {
-            let reason = describe_loss(names, first.cause, "it");
-            format!("the acknowledged `{}` is lost: {reason}", first.text)
-        } else {
-            format!("{}, such as `{}`", formatter::lost_writes(writes.len() as u64), first.text)
-        };
-        rows.push(ClientRow { at, until: at, kind: "loses-writes", text });
+        let first = format!("`{}`", writes[0].text);
+        let text = formatter::lost_commands(names, &first, writes.len(), writes[0].cause);
+        rows.push(ClientRow { at, until: at, kind: LOST_WRITES_KIND, text });
     }
     rows
 }

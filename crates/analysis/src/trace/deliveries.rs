@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use crate::trace::causes::silent_since;
 use crate::trace::in_flight::InFlight;
 use sim_core::{EventId, Ids, NodeIx, SharedSort, Span, Time};
 use sim_engine::{NodeNo, Observer, RecordPayload, Site, Subscription, WorldRecord};
@@ -30,8 +31,8 @@ const UNANSWERED_THRESHOLD: Span = Span::millis(500);
 pub struct Deliveries {
     /// The latency above which a message counts as late.
     late_threshold: Span,
-    /// The time at which the run ended.
-    ended_at: Time,
+    /// The time until which messages were followed.
+    followed_until: Time,
     in_flight: InFlight<SentMessage>,
     /// The send times of late messages, keyed by the event in which they were read.
     late_send_time: BTreeMap<EventId, Time>,
@@ -65,6 +66,14 @@ struct PendingPings {
     since: Time,
     /// True if the peer has read at least one of the pings.
     is_read: bool,
+    /// True if the wait has led to PFAIL.
+    has_timed_out: bool,
+}
+
+impl PendingPings {
+    fn new(since: Time) -> PendingPings {
+        PendingPings { since, is_read: false, has_timed_out: false }
+    }
 }
 
 /// A period in which a node's pings to a peer went unanswered.
@@ -74,7 +83,7 @@ pub struct UnansweredPeriod {
     /// The peer that did not reply.
     pub peer: NodeNo,
     pub from: Time,
-    /// The time at which the pong arrived, if it did.
+    /// The time at which the pong arrived, or the node exited or forgot the peer.
     pub to: Option<Time>,
 }
 
@@ -121,7 +130,7 @@ impl Deliveries {
         kind: MessageType,
         at: Time,
     ) -> Option<BTreeSet<NodeNo>> {
-        if at + self.late_threshold >= self.ended_at {
+        if at + self.late_threshold >= self.followed_until {
             return None;
         }
 
@@ -160,18 +169,32 @@ impl Deliveries {
 
     /// Stops waiting for a pong, and records an `UnansweredPeriod` period if the wait was long.
     fn record_pong(&mut self, (node, peer): (NodeNo, NodeNo), to: Option<Time>, now: Time) {
-        let Some(PendingPings { since: from, .. }) = self.pings.remove(&(node, peer)) else {
-            return;
-        };
-        if now.since(from) > UNANSWERED_THRESHOLD.max(self.late_threshold.times(2)) {
-            self.unanswered_periods.push(UnansweredPeriod { node, peer, from, to });
+        let Some(pending) = self.pings.remove(&(node, peer)) else { return };
+        if pending.has_timed_out || now.since(pending.since) > self.unanswered_threshold() {
+            self.unanswered_periods.push(UnansweredPeriod { node, peer, from: pending.since, to });
         }
+    }
+
+    /// Ends the waits of a node whose process exits or is reset.
+    fn end_pings_of(&mut self, node: NodeNo, now: Time) {
+        let pings = self.pings.range((node, NodeNo(0))..=(node, NodeNo(u32::MAX)));
+        for pair in Vec::from_iter(pings.map(|(&pair, _)| pair)) {
+            self.record_pong(pair, Some(now), now);
+        }
+    }
+
+    fn unanswered_threshold(&self) -> Span {
+        UNANSWERED_THRESHOLD.max(self.late_threshold.times(2))
+    }
+
+    /// Returns the time that it takes to tell whether a message is late, or a ping unanswered.
+    pub(super) fn lookahead(&self) -> Span {
+        self.unanswered_threshold() + MAX_SAVE_DELAY
     }
 
     fn record_sent(&mut self, link: LinkId, event: EventId, message: SentMessage) {
         if let (MessageType::Ping | MessageType::Meet, Some(to)) = (message.kind, message.to) {
-            let pending = PendingPings { since: message.sent_at, is_read: false };
-            self.pings.entry((message.from, to)).or_insert(pending);
+            self.pings.entry((message.from, to)).or_insert(PendingPings::new(message.sent_at));
         }
         self.in_flight.send(link, event, message.kind, message);
     }
@@ -197,10 +220,12 @@ impl Deliveries {
         }
     }
 
-    fn record_pfail(&mut self, event: EventId, node: NodeNo, about: NodeIx) {
+    fn record_pfail(&mut self, event: EventId, node: NodeNo, about: NodeIx, since: Time) {
         let Some(&peer) = self.node_by_id.get(&about) else { return };
-        let is_read = self.pings.get(&(node, peer)).is_some_and(|pending| pending.is_read);
-        let heartbeat = if is_read { PingOrPong::Pong } else { PingOrPong::Ping };
+        // The timer also runs if no ping can be sent, because the peer has no address.
+        let pending = self.pings.entry((node, peer)).or_insert(PendingPings::new(since));
+        pending.has_timed_out = true;
+        let heartbeat = if pending.is_read { PingOrPong::Pong } else { PingOrPong::Ping };
         self.lost_heartbeats.insert((event, node, about), heartbeat);
     }
 
@@ -212,20 +237,26 @@ impl Deliveries {
         self.missed_reports.extend(failing.into_iter().map(report));
     }
 
-    /// Finishes recording at the end of the run. Overdue messages are counted as lost.
-    pub(super) fn finish(mut self, now: Time) -> Deliveries {
-        self.ended_at = now;
+    /// Finishes the record of a run that ended at `ended_at`, and whose messages have been followed
+    /// until `now`. Overdue messages are counted as lost.
+    pub(super) fn finish(mut self, ended_at: Time, now: Time) -> Deliveries {
+        self.followed_until = now;
 
         for message in std::mem::take(&mut self.in_flight).into_values() {
             if now.elapsed_since(message.sent_at) > self.late_threshold {
                 self.record_missed_reports(message);
             }
         }
-        self.missed_reports.shared_sort_by_key(|report| report.sent_at);
+        self.missed_reports.retain(|report| report.sent_at <= ended_at);
+        self.missed_reports.shared_sort_by_key(|it| (it.sent_at, it.reporter, it.to, it.suspect));
 
         let waiting: Vec<_> = self.pings.keys().copied().collect();
         for pair in waiting {
             self.record_pong(pair, None, now);
+        }
+        self.unanswered_periods.retain(|period| period.from <= ended_at);
+        for period in &mut self.unanswered_periods {
+            period.to = period.to.filter(|&to| to <= ended_at);
         }
         self
     }
@@ -239,7 +270,7 @@ fn failing_nodes(packet: &Packet) -> Vec<NodeIx> {
 
 impl Observer for Deliveries {
     fn subscription(&self) -> Subscription {
-        Subscription { packets: true, notices: true, ..Subscription::default() }
+        Subscription { packets: true, faults: true, notices: true, ..Subscription::default() }
     }
 
     /// Matches each delivered or lost bus message with the record of its sending.
@@ -270,14 +301,19 @@ impl Observer for Deliveries {
             }
             RecordPayload::Notice { node, notice: Notice::OwnId(name) } => {
                 self.node_by_id.insert(name, node);
-                // A restarted process has no outstanding pings.
-                self.pings.retain(|&(from, _), _| from != node);
+                self.end_pings_of(node, at);
+            }
+            RecordPayload::Exited { node, .. } => self.end_pings_of(node, at),
+            RecordPayload::Notice { node, notice: Notice::Forgotten(id) } => {
+                if let Some(&peer) = self.node_by_id.get(&id) {
+                    self.record_pong((node, peer), Some(at), at);
+                }
             }
             RecordPayload::Notice {
                 node,
-                notice: Notice::Pfail { peer, reason: PfailReason::PingTimeout { .. } },
+                notice: Notice::Pfail { peer, reason: reason @ PfailReason::PingTimeout { .. } },
             } => {
-                self.record_pfail(event, node, peer);
+                self.record_pfail(event, node, peer, silent_since(at, reason));
             }
             _ => {}
         }

@@ -124,18 +124,34 @@ impl KeySampler {
         }
     }
 
-    pub(super) fn record(&mut self, payload: &RecordPayload<'_>) {
+    pub(super) fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
         match *payload {
             RecordPayload::KeyChanged { node, key: Some(key) } => {
                 let pending = &mut self.nodes[node.index()];
                 pending.changed.extend(self.numbers.get(key));
                 pending.report_count += 1;
             }
-            RecordPayload::KeyChanged { node, key: None } | RecordPayload::Started { node, .. } => {
+            RecordPayload::KeyChanged { node, key: None } => {
                 self.nodes[node.index()].is_replaced = true;
             }
+            RecordPayload::Started { node, .. } => self.record_start(at, node),
             _ => {}
         }
+    }
+
+    /// Drops the values of a node's previous process, which must not wait for the next sample.
+    fn record_start(&mut self, at: Time, node: NodeNo) {
+        self.nodes[node.index()].is_replaced = true;
+        for PossibleKey { text, values } in self.candidates.values_mut() {
+            if values[node.index()].take().is_some() {
+                self.samples.push(KeySample { at, node, key: text.clone(), value: None });
+            }
+        }
+    }
+
+    /// Makes the next sample due at once.
+    pub(super) fn expedite(&mut self) {
+        self.last_sample = None;
     }
 
     pub(super) fn is_needed(&self) -> bool {
@@ -256,6 +272,6 @@ mod tests {
     #[test]
     fn a_restart_and_a_full_resync_restore_an_older_value() {
         let steps = ["set b 1", "on 7000 save", "set b 2", "kill 7000", "start 7000", "wait 9s"];
-        assert_eq!(values(&steps), ["1 2 1"; 2]);
+        assert_eq!(values(&steps), ["1 2 - 1", "1 2 1"]);
     }
 }

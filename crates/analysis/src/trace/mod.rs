@@ -20,6 +20,7 @@ mod deliveries;
 mod dual_masters;
 mod event;
 mod failed_syncs;
+mod flag_index;
 pub mod format;
 pub mod formatter;
 mod in_flight;
@@ -33,6 +34,7 @@ mod outage_recorder;
 mod pending_pings;
 pub(crate) mod phases;
 pub(crate) mod playback;
+mod present_phases;
 pub(crate) mod quorum;
 mod recorder;
 mod report_index;
@@ -59,6 +61,7 @@ pub use crate::trace::cuts::Cuts;
 pub use crate::trace::deliveries::{Deliveries, MissedReport, PingOrPong, UnansweredPeriod};
 pub use crate::trace::event::{EventKind, TraceEvent};
 pub use crate::trace::failed_syncs::{FailedSync, FailedSyncEnd, describe_sync_failure};
+pub use crate::trace::flag_index::{FailureFlags, FlagIndex, PendingPing};
 pub use crate::trace::in_flight::InFlight;
 pub use crate::trace::key_samples::KeySample;
 pub use crate::trace::node_samples::{OpenSlotChange, SlotMark};
@@ -68,7 +71,7 @@ pub use crate::trace::outage_reason::OutageReason;
 pub use crate::trace::outage_recorder::OutageRecorder;
 pub use crate::trace::phases::{Outage, OutagePhase, PhaseKind};
 pub use crate::trace::playback::{
-    ElectionProgress, PeerHealth, Playback, ShardService, describe_exit,
+    ElectionProgress, PeerHealth, Playback, ProcessState, ShardService, describe_exit,
 };
 pub use crate::trace::quorum::Quorum;
 pub use crate::trace::rescheduling::Rescheduling;
@@ -229,7 +232,16 @@ impl<'a> Trace<'a> {
         recording: &RecordingOptions,
         sink: &mut dyn Sink,
     ) -> Trace<'a> {
-        Trace::record(plan, options, recording, None, sink).0
+        let (mut trace, mut world, deliveries) =
+            Trace::record(plan, options, recording, None, sink);
+        let Some(deliveries) = deliveries else { return trace };
+
+        // The last messages are followed past the end, so that their fate does not depend on it. An
+        // exhausted budget only stops that early.
+        let lookahead = deliveries.borrow().lookahead();
+        let _ = world.run_until(trace.ended_at + lookahead);
+        trace.deliveries = deliveries.take().finish(trace.ended_at, world.now());
+        trace
     }
 
     /// Like [`Trace::with_options`], but also attaches `observer`, and returns the final state.
@@ -240,7 +252,12 @@ impl<'a> Trace<'a> {
         observer: Box<dyn Observer>,
         sink: &mut dyn Sink,
     ) -> (Trace<'a>, World) {
-        Trace::record(plan, options, recording, Some(observer), sink)
+        let (mut trace, world, deliveries) =
+            Trace::record(plan, options, recording, Some(observer), sink);
+        if let Some(deliveries) = deliveries {
+            trace.deliveries = deliveries.take().finish(trace.ended_at, world.now());
+        }
+        (trace, world)
     }
 
     /// Like [`Trace::of`], but also records message deliveries.
@@ -250,14 +267,14 @@ impl<'a> Trace<'a> {
         Trace::with_options(plan, options, &recording, sink)
     }
 
-    /// Runs a plan, and returns its trace and the final world.
+    /// Runs a plan, and returns its trace, the final world, and the deliveries that it still feeds.
     fn record(
         plan: &'a Plan,
         options: &Options,
         recording: &RecordingOptions,
         extra_observer: Option<Box<dyn Observer>>,
         sink: &mut dyn Sink,
-    ) -> (Trace<'a>, World) {
+    ) -> (Trace<'a>, World, Option<Rc<RefCell<Deliveries>>>) {
         let mut recorder = Recorder::new(plan, recording.records_rejections);
         if recording.samples_keys {
             recorder.keys = KeySampler::new(plan.nodes.len());
@@ -300,7 +317,6 @@ impl<'a> Trace<'a> {
         let ended = finished.world.now();
         let mut recorder = recorder.take();
         let key_samples = recorder.keys.take().map_or_else(Vec::new, |keys| keys.samples);
-        let deliveries = deliveries.map(|deliveries| deliveries.take().finish(ended));
         let write_log = recorder.writes.take();
         let script_writes = write_log.map(|log| log.finish(&finished.world)).unwrap_or_default();
         let trace = Trace {
@@ -310,13 +326,12 @@ impl<'a> Trace<'a> {
             condition_changes,
             violations: report.violations().cloned().collect(),
             key_samples,
-            deliveries: deliveries.unwrap_or_default(),
             data: finished.world.data_record(),
             failed_steps: script_recorder.failed_steps,
             differences: differences::reached(plan, &finished.world),
             ..Trace::from_recorder(plan, recorder, finished.summary, finished.began, ended)
         };
-        (trace, finished.world)
+        (trace, finished.world, deliveries)
     }
 
     fn from_recorder(

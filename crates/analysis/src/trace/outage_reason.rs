@@ -36,7 +36,7 @@ impl OutageReason {
         cursor.seek(time);
         let mut reasons: Vec<OutageReason> = Vec::new();
         for period in current.periods() {
-            let kind = cursor.find_phase(period, end).kind;
+            let kind = cursor.find_phase(period.into(), end).kind;
             match kind {
                 // Every node of a minority has the same reason.
                 PhaseKind::NoMajority { .. }

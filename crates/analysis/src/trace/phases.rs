@@ -84,6 +84,12 @@ impl Outage {
         self.to.since(self.from)
     }
 
+    /// Returns true if the run ended before the outage did.
+    #[must_use]
+    pub fn is_ongoing(&self) -> bool {
+        self.is_ongoing
+    }
+
     /// Returns the phases as reports show them. Their lengths are rounded, and add up to the printed
     /// length of the outage.
     #[must_use]
@@ -116,12 +122,7 @@ impl Outage {
     #[must_use]
     pub fn phase_kind_at(outages: &[Outage], at: Time) -> Option<PhaseKind> {
         let phases = &outages.get(outages.partition_point(|outage| outage.to <= at))?.phases;
-        let phase = phases.get(phases.partition_point(|phase| phase.to <= at))?;
-        if at < phase.from || matches!(phase.kind, PhaseKind::Obstacle(_) | PhaseKind::Unexplained)
-        {
-            return None;
-        }
-        Some(phase.kind)
+        OutagePhase::kind_at(phases, at)
     }
 
     /// Appends the phases of one period.
@@ -129,7 +130,7 @@ impl Outage {
         let mut now = period.from;
         while now < period.to {
             cursor.seek(now);
-            let finding = cursor.find_phase(period, self.to);
+            let finding = cursor.find_phase(period.into(), self.to);
             let next_change = cursor.next_change(period.service.node, finding.master, period.to);
             let to = next_change.min(finding.until);
             assert!(to > now, "a phase must take time");
@@ -154,6 +155,17 @@ impl Outage {
 }
 
 impl OutagePhase {
+    /// Like [`Outage::phase_kind_at`], for phases in time order.
+    #[must_use]
+    pub fn kind_at(phases: &[OutagePhase], at: Time) -> Option<PhaseKind> {
+        let phase = phases.get(phases.partition_point(|phase| phase.to <= at))?;
+        if at < phase.from || matches!(phase.kind, PhaseKind::Obstacle(_) | PhaseKind::Unexplained)
+        {
+            return None;
+        }
+        Some(phase.kind)
+    }
+
     #[must_use]
     pub fn length(&self) -> Span {
         self.to.since(self.from)

@@ -1,7 +1,8 @@
 //! Reconstructs the state of a finished run at any point in time: which processes are running, and
 //! each node's view of the cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use crate::trace::cuts::Cuts;
 use crate::trace::pending_pings::PendingPingCursor;
@@ -9,10 +10,12 @@ use crate::trace::quorum::Quorum;
 use crate::trace::service_snapshot::{ServiceSnapshot, ShardState};
 use crate::trace::timeline::Shard;
 use crate::trace::timeline::annotations::slots_of;
-use crate::trace::{EventKind, Observation, TaskPeriod, Trace};
-use sim_core::{Millis, SlotSet, Span, Time};
+use crate::trace::{EventKind, FlagIndex, Observation, TaskPeriod, Trace};
+use sim_core::{Millis, NodeIx, SlotSet, Span, Time};
 use sim_engine::{Fault, NodeNo, NodeView, View};
-use sim_node::{Access, Exit, NodeRole, Notice};
+use sim_node::{Access, Epoch, Exit, NodeRole, Notice};
+
+const PAUSED: &str = "paused";
 
 /// Describes how a process exited.
 #[must_use]
@@ -39,6 +42,30 @@ pub struct Playback<'s> {
     down: BTreeMap<NodeNo, &'static str>,
     /// The time at which each node's latest DEBUG SLEEP ends.
     wake_times: BTreeMap<NodeNo, Time>,
+    nodes: Vec<NodeHistory>,
+    /// The masters that have voted, by candidate and epoch.
+    voters: BTreeMap<(NodeNo, Epoch), Vec<NodeNo>>,
+    flags: FlagIndex,
+}
+
+/// The facts about a node that outlive its processes, or are expensive to derive from its view.
+#[derive(Default)]
+struct NodeHistory {
+    /// All IDs that the node has in the run. Its peers may still list an old one.
+    ids: Vec<NodeIx>,
+    start_count: u32,
+    ok_count: u32,
+    election_deadline: Time,
+    quorum: OnceLock<Quorum>,
+}
+
+/// The state of a node's process. One that is saving, loading or asleep is running.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProcessState {
+    NotStarted,
+    Running,
+    Paused,
+    Down,
 }
 
 /// The progress of a replica's election.
@@ -84,6 +111,19 @@ pub enum ShardService {
 impl<'s> Playback<'s> {
     #[must_use]
     pub fn of(trace: &'s Trace<'s>) -> Playback<'s> {
+        let mut nodes = Vec::new();
+        for node in trace.plan.roster.all() {
+            let view = trace.initial_view().node(node);
+            nodes.push(NodeHistory {
+                start_count: view.is_running().into(),
+                ok_count: view.state_ok().into(),
+                ..NodeHistory::default()
+            });
+        }
+        for (&id, node) in &trace.node_by_id {
+            nodes[node.index()].ids.push(id);
+        }
+
         Playback {
             trace,
             now: Time::ZERO,
@@ -95,23 +135,48 @@ impl<'s> Playback<'s> {
             candidates: BTreeMap::new(),
             down: BTreeMap::new(),
             wake_times: BTreeMap::new(),
+            nodes,
+            voters: BTreeMap::new(),
+            flags: FlagIndex::default(),
         }
+    }
+
+    /// Makes [`Playback::flags`] cover these nodes.
+    #[must_use]
+    pub fn indexing_flags(mut self, nodes: impl IntoIterator<Item = NodeNo>) -> Playback<'s> {
+        self.flags = FlagIndex::default();
+        self.flags.nodes = BTreeSet::from_iter(nodes);
+        for node in self.flags.nodes.clone() {
+            self.index_flags_of(node);
+        }
+        self
     }
 
     /// Moves the cursor to `at`, applying all events up to and including that time.
     pub fn seek(&mut self, at: Time) {
+        self.seek_within(at, usize::MAX);
+    }
+
+    /// Like [`Playback::seek`], but leaves out the events at `at` whose index is `end` or higher,
+    /// unless they have already been applied.
+    pub fn seek_within(&mut self, at: Time, end: usize) {
         if at < self.now {
-            *self = Playback::of(self.trace);
+            *self = Playback::of(self.trace).indexing_flags(std::mem::take(&mut self.flags.nodes));
         }
         self.now = at;
         self.service.seek(at);
-        self.pings.advance(at);
+
         let trace = self.trace;
-        while let Some(event) = trace.events.get(self.applied_events).filter(|event| event.at <= at)
+        while let Some(event) = trace.events.get(self.applied_events)
+            && (event.at < at || event.at == at && self.applied_events < end)
         {
             self.apply_event(&event.kind, event.at);
             event.kind.apply_to(&mut self.view);
+            self.index_event(&event.kind);
             self.applied_events += 1;
+        }
+        for (node, peer) in self.pings.advance(at) {
+            self.index_flag(node, peer);
         }
     }
 
@@ -124,7 +189,7 @@ impl<'s> Playback<'s> {
     fn apply_event(&mut self, kind: &EventKind, at: Time) {
         match *kind {
             EventKind::Fault(Fault::PowerOff(node)) => self.mark_down(node, "without power"),
-            EventKind::Fault(Fault::Pause(node)) => self.mark_down(node, "paused"),
+            EventKind::Fault(Fault::Pause(node)) => self.mark_down(node, PAUSED),
             EventKind::Fault(Fault::Resume(node)) => {
                 self.down.remove(&node);
             }
@@ -136,6 +201,8 @@ impl<'s> Playback<'s> {
             EventKind::Started(node, _) => {
                 self.down.remove(&node);
                 self.wake_times.remove(&node);
+                self.nodes[node.index()].start_count += 1;
+                self.nodes[node.index()].quorum.take();
                 self.candidates.remove(&node);
             }
             EventKind::Notice(node, notice) => self.apply_notice(node, notice, at),
@@ -152,26 +219,53 @@ impl<'s> Playback<'s> {
     /// Records why a process stopped responding. The first reason is kept, unless it was "paused".
     fn mark_down(&mut self, node: NodeNo, how: &'static str) {
         match self.down.get_mut(&node) {
-            Some(before) if *before == "paused" => *before = how,
+            Some(before) if *before == PAUSED => *before = how,
             Some(_) => {}
             None => drop(self.down.insert(node, how)),
         }
         self.candidates.remove(&node);
     }
 
-    /// Tracks the progress of a node's election, and the end of its DEBUG SLEEP.
+    /// Tracks a node's elections, votes and cluster state, and the end of its DEBUG SLEEP.
     fn apply_notice(&mut self, node: NodeNo, notice: Notice, at: Time) {
+        if matches!(
+            notice,
+            Notice::Slots { .. }
+                | Notice::Role { .. }
+                | Notice::Settings(_)
+                | Notice::Forgotten(_)
+                | Notice::OwnId(_)
+        ) {
+            self.nodes[node.index()].quorum.take();
+        }
+
         match notice {
+            Notice::State { ok: true, .. } if !self.node(node).state_ok() => {
+                self.nodes[node.index()].ok_count += 1;
+            }
+            Notice::Vote { to, epoch } => {
+                if let Some(candidate) = self.trace.node(to) {
+                    self.voters.entry((candidate, epoch)).or_default().push(node);
+                }
+            }
             Notice::ElectionScheduled { delay: Millis(delay), .. } => {
                 let delay = Span::millis(u64::try_from(delay).unwrap_or(0));
                 self.candidates.insert(node, ElectionProgress::Scheduled(at + delay));
+                self.nodes[node.index()].election_deadline = at + delay;
             }
             Notice::Election { .. } => {
+                let timeout = self.node(node).timing().election_timeout().span();
+                self.nodes[node.index()].election_deadline = at + timeout;
                 let needed = self.quorum(node).needed;
                 self.candidates.insert(node, ElectionProgress::RequestedVotes { votes: 0, needed });
             }
+            // A vote can arrive after the election has been won or abandoned.
             Notice::VoteReceived { votes, needed, .. } => {
-                self.candidates.insert(node, ElectionProgress::RequestedVotes { votes, needed });
+                if let Some(progress @ ElectionProgress::RequestedVotes { .. }) =
+                    self.candidates.get_mut(&node)
+                {
+                    *progress = ElectionProgress::RequestedVotes { votes, needed };
+                }
             }
             Notice::ElectionExpired { .. } | Notice::Promoted { .. } => {
                 self.candidates.remove(&node);
@@ -190,6 +284,76 @@ impl<'s> Playback<'s> {
             }
             _ => {}
         }
+    }
+
+    /// Updates the index of flags, once the view includes an event.
+    fn index_event(&mut self, kind: &EventKind) {
+        match *kind {
+            EventKind::Started(node, _)
+            | EventKind::Crashed(node)
+            | EventKind::Exited(node, _)
+            | EventKind::Fault(Fault::Pause(node) | Fault::Resume(node)) => {
+                self.index_flags_of(node)
+            }
+            EventKind::Notice(
+                node,
+                Notice::Pfail { peer, .. }
+                | Notice::PfailCleared(peer)
+                | Notice::Fail { peer, .. }
+                | Notice::FailCleared(peer)
+                | Notice::NodeAdded(peer)
+                | Notice::Forgotten(peer),
+            ) if self.flags.nodes.contains(&node) => {
+                if let Some(peer) = self.trace.node(peer) {
+                    self.index_flag(node, peer);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn index_flags_of(&mut self, node: NodeNo) {
+        if self.flags.nodes.contains(&node) {
+            for peer in self.trace.plan.roster.members() {
+                self.index_flag(node, peer);
+            }
+        }
+    }
+
+    fn index_flag(&mut self, node: NodeNo, peer: NodeNo) {
+        if node == peer || !self.flags.nodes.contains(&node) || !self.flags.nodes.contains(&peer) {
+            return;
+        }
+        let health = self.peer_health(node, peer).filter(|_| self.node(node).is_responsive());
+        self.flags.set(node, peer, health, self.pings.sent_at(node, peer));
+    }
+
+    /// Returns the flags among the nodes that were passed to [`Playback::indexing_flags`].
+    #[must_use]
+    pub fn flags(&self) -> &FlagIndex {
+        &self.flags
+    }
+
+    #[must_use]
+    pub fn process(&self, node: NodeNo) -> ProcessState {
+        match self.down.get(&node) {
+            _ if self.start_count(node) == 0 => ProcessState::NotStarted,
+            Some(&PAUSED) => ProcessState::Paused,
+            Some(_) => ProcessState::Down,
+            None => ProcessState::Running,
+        }
+    }
+
+    /// Returns the number of processes that a node has had.
+    #[must_use]
+    pub fn start_count(&self, node: NodeNo) -> u32 {
+        self.nodes[node.index()].start_count
+    }
+
+    /// Returns the number of times that a node's cluster state has become `ok`.
+    #[must_use]
+    pub fn ok_count(&self, node: NodeNo) -> u32 {
+        self.nodes[node.index()].ok_count
     }
 
     #[must_use]
@@ -238,6 +402,52 @@ impl<'s> Playback<'s> {
     #[must_use]
     pub fn election_progress(&self, node: NodeNo) -> Option<&ElectionProgress> {
         self.candidates.get(&node)
+    }
+
+    /// Returns the time at which a node's election is due or, once it has requested votes, expires.
+    /// A replica does not report every election that it gives up.
+    #[must_use]
+    pub fn election_deadline(&self, node: NodeNo) -> Option<Time> {
+        self.candidates.get(&node).map(|_| self.nodes[node.index()].election_deadline)
+    }
+
+    /// Returns the masters that have voted for a candidate in an epoch.
+    #[must_use]
+    pub fn voters_for(&self, candidate: NodeNo, epoch: Epoch) -> &[NodeNo] {
+        self.voters.get(&(candidate, epoch)).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the worst state of a peer in a node's view, or `None` if it looks healthy.
+    #[must_use]
+    pub fn peer_health(&self, node: NodeNo, peer: NodeNo) -> Option<PeerHealth> {
+        let view = self.node(node);
+        let id = self.id_in_view(node, peer)?;
+        if view.marks_failed(id) {
+            return Some(PeerHealth::Failed);
+        }
+        if view.suspects(id) {
+            return Some(PeerHealth::Suspected);
+        }
+        self.pings.sent_at(node, peer).map(|_| PeerHealth::PingUnanswered)
+    }
+
+    /// Returns the ID under which a node knows a peer. Of several, it prefers a flagged one.
+    fn id_in_view(&self, node: NodeNo, peer: NodeNo) -> Option<NodeIx> {
+        let view = self.node(node);
+        let known = self.nodes[peer.index()].ids.iter().copied().filter(|&id| view.knows(id));
+        known.max_by_key(|&id| (view.marks_failed(id), view.suspects(id)))
+    }
+
+    /// Returns the slots whose owner in a node's view matches.
+    #[must_use]
+    pub fn slots_where(&self, node: NodeNo, matches: impl Fn(NodeNo) -> bool) -> SlotSet {
+        let mut slots = SlotSet::default();
+        for run in self.node(node).slots().runs() {
+            if self.trace.node(run.owner).is_some_and(&matches) {
+                slots.insert_run(run.first, run.last);
+            }
+        }
+        slots
     }
 
     /// Returns the peers that a node considers unhealthy.
@@ -289,13 +499,17 @@ impl<'s> Playback<'s> {
     /// flagged `about` as failing.
     #[must_use]
     pub fn failure_reports(&self, node: NodeNo, about: NodeNo) -> (u32, u32) {
-        let Some(about) = self.node(about).id() else { return (0, 0) };
+        let Some(about) = self.id_in_view(node, about).or(self.node(about).id()) else {
+            return (0, 0);
+        };
         let quorum = self.quorum(node);
         (quorum.reporters(self.node(node), about).len() as u32, quorum.needed)
     }
 
-    fn quorum(&self, node: NodeNo) -> Quorum {
-        Quorum::of(self.node(node), self.trace.plan.nodes[node.index()].config.defects)
+    #[must_use]
+    pub fn quorum(&self, node: NodeNo) -> Quorum {
+        let defects = self.trace.plan.nodes[node.index()].config.defects;
+        *self.nodes[node.index()].quorum.get_or_init(|| Quorum::of(self.node(node), defects))
     }
 
     /// Returns the sender, receiver and send time of the oldest unanswered ping. Peers that are

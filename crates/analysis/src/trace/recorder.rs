@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::trace::commands::{CliExit, CliOutcome, RunningClis, ScriptInput};
+use crate::trace::commands::{CliExit, CliOutcome, RunningClis, ScriptInput, is_operation};
 use crate::trace::event::{EventKind, TraceEvent};
 use crate::trace::key_samples::KeySampler;
 use crate::trace::node_samples::NodeSampler;
@@ -26,6 +26,7 @@ use sim_runner::{
     StepProgress,
 };
 use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::{CliRunMode, InputLine, RedisCli};
 
 /// The polling interval for a watched query. It is the same interval that `wait until` uses.
 const PERIOD: Span = Span::millis(100);
@@ -179,19 +180,19 @@ impl Recorder {
                     0 => CliOutcome::Succeeded,
                     _ => CliOutcome::Failed,
                 };
-                self.record_exit(command, outcome);
+                self.record_exit(record.at, command, outcome);
             }
             RecordEvent::Aborted { .. } => {
                 let command = self.running.end_aborted();
-                self.record_exit(command, CliOutcome::Killed);
+                self.record_exit(record.at, command, CliOutcome::Killed);
             }
             RecordEvent::Workload(outcome) => self.workloads.push(outcome.summary.clone()),
             _ => {}
         }
     }
 
-    fn record_exit(&mut self, command: Option<usize>, outcome: CliOutcome) {
-        let exit = CliExit { event_count: self.events.len(), outcome };
+    fn record_exit(&mut self, at: Time, command: Option<usize>, outcome: CliOutcome) {
+        let exit = CliExit { at, event_count: self.events.len(), outcome };
         if let Some(input) = command.and_then(|command| self.input_mut(command)) {
             input.exit = Some(exit);
         }
@@ -216,6 +217,9 @@ impl Recorder {
         let event = self.events.len() - 1;
         if let Some(input) = self.input_mut(event) {
             input.cli = Some(Arc::new(start.cli.clone()));
+            input.is_delayed = start.delayed_step.is_some();
+            input.is_concurrent_operation = is_operation(&start.cli)
+                && (input.is_delayed || start.cli.mode == CliRunMode::Background);
         }
         self.running.start(start, event);
     }
@@ -244,6 +248,11 @@ impl Recorder {
             command.event = self.events.len();
             let mut input = ScriptInput::new(format!("{}> {line}", program.text));
             input.cli = Some(Arc::clone(&command.cli));
+            if command.cli.mode == CliRunMode::Interactive {
+                let words = InputLine::new(line.to_owned(), 0..0).words();
+                input.is_concurrent_operation =
+                    is_operation(&RedisCli::new(words, CliRunMode::Foreground));
+            }
             self.record_input(at, input);
         }
     }
@@ -308,7 +317,7 @@ impl Observer for Recorder {
             writes.record(record.at, &record.payload);
         }
         if let Some(keys) = &mut self.keys {
-            keys.record(&record.payload);
+            keys.record(record.at, &record.payload);
         }
 
         // Keep the context that this event and later ones are annotated with.
@@ -444,6 +453,10 @@ impl SinkHooks for ScriptRecorder<'_> {
     fn inspect(&mut self, world: &World, output: &str) {
         let now = world.now();
         if let Recorder { keys: Some(keys), writes, .. } = &mut *self.recorder.borrow_mut() {
+            // The values and the copies of a write are shown side by side.
+            if writes.as_ref().is_some_and(WriteLog::needs_sample) {
+                keys.expedite();
+            }
             keys.sample(world);
             if let Some(writes) = writes {
                 writes.sample_copies(world);

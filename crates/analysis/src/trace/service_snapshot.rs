@@ -1,10 +1,12 @@
 //! Reads a record of service at one time, for the reports that play a run back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use crate::trace::Trace;
 use crate::trace::format::{DisplayNames, slots_phrase};
 use crate::trace::service_text::{reason, side_name, state_name};
-use sim_core::{OwnedRun, SLOTS, SlotSet, Time};
+use crate::trace::shard::Failover;
+use sim_core::{OwnedRun, SLOTS, SlotSet, Time, majority};
 use sim_engine::{
     NodeNo, ServiceCursor, ServiceRecord, SideService, SlotService, StaleMasterPeriod,
 };
@@ -22,6 +24,41 @@ pub struct ServiceSnapshot<'a> {
     /// The sides that exist at this time, by their index in the record.
     sides: BTreeMap<usize, ServiceCursor<'a>>,
     doomed_writes: Vec<&'a StaleMasterPeriod>,
+    /// Set if the snapshot must not use later events.
+    known: Option<KnownFacts<'a>>,
+}
+
+/// Replaces the parts of a [`ServiceRecord`] that need hindsight.
+#[derive(Debug)]
+struct KnownFacts<'a> {
+    /// The sides that began with a majority of the masters, but not all of them.
+    majority_sides: BTreeSet<usize>,
+    failovers: &'a [Failover],
+}
+
+impl<'a> KnownFacts<'a> {
+    fn of(trace: &'a Trace<'_>) -> KnownFacts<'a> {
+        let mut clients = trace.service.clients.cursor();
+        let mut majority_sides = BTreeSet::new();
+        for (index, side) in trace.service.sides.iter().enumerate() {
+            let runs = clients.seek(side.history.start()).slots().runs();
+            let masters = BTreeSet::from_iter(runs.iter().filter_map(|run| run.owner.node));
+            let count = side.nodes.iter().filter(|node| masters.contains(node)).count();
+            if (majority(masters.len())..masters.len()).contains(&count) {
+                majority_sides.insert(index);
+            }
+        }
+        KnownFacts { majority_sides, failovers: &trace.failures.failovers }
+    }
+
+    /// Returns true if the successor has been promoted by a time. Until then, the old master may
+    /// still get its writes across.
+    fn is_doomed(&self, period: &StaleMasterPeriod, at: Time) -> bool {
+        let past = self.failovers.iter().rev().skip_while(|failover| failover.at > at);
+        let mut winners = past.map(|failover| failover.winner);
+        winners.find(|winner| [period.node, period.successor].contains(winner))
+            == Some(period.successor)
+    }
 }
 
 /// The worst state among the slots for which clients use a shard.
@@ -59,22 +96,55 @@ impl<'a> ServiceSnapshot<'a> {
             majority,
             sides: BTreeMap::new(),
             doomed_writes: Vec::new(),
+            known: None,
         }
+    }
+
+    /// Returns a snapshot whose state at each time depends on no later event.
+    ///
+    /// The record follows clients to the majority side only if that turns out to matter, and dooms
+    /// writes long before the failover. Here, every partition with a majority has such a side, and
+    /// writes are doomed from the promotion on.
+    #[must_use]
+    pub fn without_hindsight(trace: &'a Trace<'_>) -> ServiceSnapshot<'a> {
+        let known = Some(KnownFacts::of(trace));
+        ServiceSnapshot { majority: None, known, ..ServiceSnapshot::new(&trace.service) }
+    }
+
+    /// Returns the service on the majority side, if that may differ from the clients'.
+    fn majority(&self) -> Option<&ServiceCursor<'a>> {
+        let Some(known) = &self.known else { return self.majority.as_ref() };
+        let mut sides = self.sides.iter();
+        sides.find(|(index, _)| known.majority_sides.contains(index)).map(|(_, side)| side)
+    }
+
+    /// Returns the service that shows the progress of failovers.
+    pub(super) fn majority_or_clients(&self) -> &ServiceCursor<'a> {
+        self.majority().unwrap_or(&self.clients)
     }
 
     /// Returns the times at which anything in the record changes, in no particular order.
     #[must_use]
     pub fn change_times(&self) -> Vec<Time> {
+        let mut times = self.slot_change_times();
+        times.extend(self.record.stale_periods.iter().flat_map(|period| [period.from, period.to]));
+        if let Some(known) = &self.known {
+            times.extend(known.failovers.iter().map(|failover| failover.at));
+        }
+        times
+    }
+
+    /// Like [`Self::change_times`], but without the changes of doomed writes.
+    pub(super) fn slot_change_times(&self) -> Vec<Time> {
         let mut times: Vec<Time> =
             self.record.clients.changes().iter().map(|(at, _)| *at).collect();
-        times.extend(
-            self.record.majority.iter().flat_map(|history| history.changes()).map(|(at, _)| *at),
-        );
+        if let Some(majority) = self.record.majority.as_ref().filter(|_| self.known.is_none()) {
+            times.extend(majority.changes().iter().map(|(at, _)| *at));
+        }
         for SideService { history, .. } in &self.record.sides {
             times.extend([history.start(), history.end()]);
             times.extend(history.changes().iter().map(|(at, _)| *at));
         }
-        times.extend(self.record.stale_periods.iter().flat_map(|period| [period.from, period.to]));
         times
     }
 
@@ -90,6 +160,9 @@ impl<'a> ServiceSnapshot<'a> {
         }
         self.doomed_writes =
             record.stale_periods.iter().filter(|period| applies(period.from, period.to)).collect();
+        if let Some(known) = &self.known {
+            self.doomed_writes.retain(|period| known.is_doomed(period, at));
+        }
         for (index, SideService { history, .. }) in record.sides.iter().enumerate() {
             if applies(history.start(), history.end()) {
                 self.sides.entry(index).or_insert_with(|| history.cursor()).seek(at);
@@ -160,7 +233,7 @@ impl<'a> ServiceSnapshot<'a> {
     #[must_use]
     pub fn headline(&self, names: &DisplayNames) -> String {
         let mut clauses = outage_clauses(&self.clients, names);
-        if let Some(majority) = &self.majority
+        if let Some(majority) = self.majority()
             && outage_clauses(majority, names) != clauses
         {
             let (scope, separator) = if self.has_side_matching(majority) {
@@ -199,7 +272,7 @@ impl<'a> ServiceSnapshot<'a> {
 
     /// Returns a sentence if the scenario's clients lack slots that the majority side serves.
     fn describe_client_outage(&self) -> Option<String> {
-        let served = self.majority.as_ref()?.slots_where(SlotService::is_served);
+        let served = self.majority()?.slots_where(SlotService::is_served);
         let lacking = served.without(&self.clients.slots_where(SlotService::is_served));
         if lacking.is_empty() {
             return None;

@@ -7,7 +7,7 @@ use crate::page::narration::captions::CaptionWriter;
 use crate::page::narration::distinct;
 use crate::page::narration::series::participants;
 use sim_analysis::trace::formatter::{Explanation, StatusMessage, SummaryAction};
-use sim_analysis::trace::{EventKind, MasterCount, RowContent};
+use sim_analysis::trace::{EventKind, MasterCount, PeerHealth, RowContent};
 use sim_engine::NodeNo;
 use sim_node::{Coverage, Notice};
 
@@ -25,13 +25,12 @@ impl CaptionWriter<'_> {
             node_timeout: is_timeout.then_some(timeout),
         });
 
-        let state = self.state.node(node);
-        let quorum = state.quorum;
+        let quorum = self.state.quorum(node);
         if let Some(text) = self.unchecked_quorum() {
             self.add_remark(&text);
         } else if self.nodes.len() > 1 {
             let mut masters = self.nodes.to_vec();
-            masters.retain(|&node| self.state.node(node).quorum.counts_own_flag);
+            masters.retain(|&node| self.state.quorum(node).counts_own_flag);
             self.explain(Explanation::CountedSuspicions(&masters, quorum));
         } else if let Some(MasterCount { count, needed, .. }) = self.report_count()
             && count >= needed
@@ -40,7 +39,7 @@ impl CaptionWriter<'_> {
         } else {
             self.explain(Explanation::SingleSuspicion {
                 quorum,
-                is_master: state.master.is_none(),
+                is_master: self.state.master_of(node).is_none(),
             });
         }
 
@@ -57,7 +56,7 @@ impl CaptionWriter<'_> {
     fn unchecked_quorum(&self) -> Option<String> {
         let (node, peer) = self.node_peer_pairs().into_iter().find(|&(node, peer)| {
             self.run.source.selected.contains(node)
-                && self.run.has_unchecked_quorum(self.state, self.at, node, peer)
+                && self.run.has_unchecked_quorum(self.cursor, node, peer)
         })?;
         Some(self.run.formatter.describe_status(StatusMessage::QuorumUnchecked { node, peer }))
     }
@@ -83,7 +82,7 @@ impl CaptionWriter<'_> {
         let MasterCount { count, needed, .. } = stats;
         if count < needed {
             self.explain_rule();
-        } else if self.peers.iter().any(|&peer| self.state.node(node).health(peer).is_flagged()) {
+        } else if self.peers.iter().any(|&peer| self.is_flagged(node, peer)) {
             self.explain(Explanation::ReportCount { node, count, needed });
         } else {
             self.explain(Explanation::NoOwnSuspicion(node));
@@ -105,7 +104,7 @@ impl CaptionWriter<'_> {
 
         let node = self.nodes[0];
         let reporters = &distinct(reporters.iter().copied().map(NodeNo));
-        let masters = self.state.node(node).quorum.masters;
+        let masters = self.state.quorum(node).masters;
         self.explain(match basis {
             FailBasis::Quorum if reporters.is_empty() => Explanation::QuorumLogged,
             FailBasis::Quorum => Explanation::QuorumReached { node, reporters, masters },
@@ -130,7 +129,7 @@ impl CaptionWriter<'_> {
         self.summary_headline();
         self.explain(Explanation::PongReceived { node, peer });
 
-        let has_slots = !self.state.node(node).slots_of(|owner| owner == peer).is_empty();
+        let has_slots = !self.state.slots_where(node, |owner| owner == peer).is_empty();
         if has_slots && self.run.source.selected.contains(node) {
             let timeout = self.run.timeout(node, self.at).span();
             self.explain(Explanation::FailHoldTime(timeout + timeout));
@@ -138,7 +137,7 @@ impl CaptionWriter<'_> {
     }
 
     pub(super) fn describe_cluster_ok(&mut self) {
-        if self.nodes.iter().all(|&node| self.state.node(node).ok_count > 1) {
+        if self.nodes.iter().all(|&node| self.state.ok_count(node) > 1) {
             self.headline(&RowContent::ClusterOk(self.nodes.to_vec()));
         } else {
             self.headline(&RowContent::FirstOk(self.nodes.to_vec()));
@@ -191,14 +190,21 @@ impl CaptionWriter<'_> {
             return None;
         }
 
-        let state = self.state.node(node);
-        let mut counts = self.peers.iter().map(|&peer| MasterCount {
-            count: state.report_count(peer),
-            needed: state.quorum.needed,
-            includes_self: state.counts_own_flag(peer),
+        let counts_own_flag = self.state.quorum(node).counts_own_flag;
+        let mut counts = self.peers.iter().map(|&peer| {
+            let (count, needed) = self.state.failure_reports(node, peer);
+            MasterCount {
+                count,
+                needed,
+                includes_self: counts_own_flag && self.is_flagged(node, peer),
+            }
         });
         let first = counts.next()?;
         counts.all(|other| other == first).then_some(first)
+    }
+
+    fn is_flagged(&self, node: NodeNo, peer: NodeNo) -> bool {
+        self.state.peer_health(node, peer) >= Some(PeerHealth::Suspected)
     }
 
     fn node_peer_pairs(&self) -> Vec<(NodeNo, NodeNo)> {

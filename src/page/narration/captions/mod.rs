@@ -6,43 +6,58 @@ mod topology;
 use std::borrow::Cow;
 
 use crate::page::event::{PageEvent, PageEventKind as Kind};
-use crate::page::narration::replay::PageReplay;
+use crate::page::narration::cursor::PageCursor;
 use crate::page::narration::series::{action_of, participants};
 use crate::page::narration::steps::{NarrationStep, StepCaption};
 use crate::page::narration::{NarrationContext, distinct};
-use sim_analysis::trace::formatter::{self, Explanation, Participants, StatusMessage};
-use sim_analysis::trace::{EventKind, RowContent, StartKind, StopCause};
-use sim_core::Span;
+use sim_analysis::trace::formatter::{
+    self, Explanation, MembershipPhrase, Participants, StatusMessage,
+};
+use sim_analysis::trace::{EventKind, Playback, ProcessState, RowContent, StartKind, StopCause};
+use sim_core::{SlotSet, Span};
 use sim_engine::{Fault, NodeNo, WriteLossCause};
 use sim_node::Exit;
 
 pub(super) fn write(context: &NarrationContext<'_>, steps: &mut [NarrationStep]) {
-    let mut state = PageReplay::new(context);
+    let mut cursor = PageCursor::new(context, Playback::of(context.source.trace));
     for step in steps {
-        state.advance(step.end);
-
-        let first = context.first_event(step);
-        let (events, consequences): (Vec<_>, Vec<_>) = step
-            .events
-            .iter()
-            .map(|&index| &context.events[index])
-            .partition(|event| event.what.is_same_kind(&first.what));
-        let participants = participants(events.iter().copied());
-        let mut writer = CaptionWriter {
-            run: context,
-            state: &state,
-            at: step.at,
-            first,
-            events: &events,
-            consequences: &consequences,
-            nodes: &distinct(participants.nodes.iter().copied()),
-            peers: &distinct(participants.peers.iter().copied()),
-            participants: &participants,
-            caption: StepCaption::default(),
-        };
-        writer.describe();
-        step.caption = StepCaption { effect: effect_of_message(context, first), ..writer.caption };
+        for stage in &mut step.stages {
+            write_caption(context, &mut cursor, stage);
+        }
+        write_caption(context, &mut cursor, step);
     }
+}
+
+fn write_caption<'a>(
+    context: &'a NarrationContext<'a>,
+    cursor: &mut PageCursor<'a>,
+    step: &mut NarrationStep,
+) {
+    cursor.advance(step.at, step.end);
+
+    let first = context.first_event(step);
+    let (events, consequences): (Vec<_>, Vec<_>) = step
+        .events
+        .iter()
+        .map(|&index| &context.events[index])
+        .partition(|event| event.what.is_same_kind(&first.what));
+    let participants = participants(events.iter().copied());
+    let mut writer = CaptionWriter {
+        run: context,
+        cursor,
+        state: &cursor.playback,
+        at: step.at,
+        first,
+        first_index: step.events[0],
+        events: &events,
+        consequences: &consequences,
+        nodes: &distinct(participants.nodes.iter().copied()),
+        peers: &distinct(participants.peers.iter().copied()),
+        participants: &participants,
+        caption: StepCaption::default(),
+    };
+    writer.describe();
+    step.caption = StepCaption { effect: effect_of_message(context, first), ..writer.caption };
 }
 
 /// Returns the event's index in the trace, if its node was handling a bus message.
@@ -59,10 +74,12 @@ fn effect_of_message(context: &NarrationContext<'_>, event: &PageEvent) -> Optio
 
 struct CaptionWriter<'a> {
     run: &'a NarrationContext<'a>,
-    /// The state just after the step.
-    state: &'a PageReplay<'a>,
+    /// The moment just after the step.
+    cursor: &'a PageCursor<'a>,
+    state: &'a Playback<'a>,
     at: u64,
     first: &'a PageEvent,
+    first_index: usize,
     /// The events of the same kind as the first.
     events: &'a [&'a PageEvent],
     consequences: &'a [&'a PageEvent],
@@ -94,6 +111,7 @@ impl CaptionWriter<'_> {
             }
             Kind::Down { .. } => self.describe_stop(),
             Kind::Up { .. } => self.describe_start(),
+            Kind::Membership { .. } => self.describe_membership(),
 
             Kind::Suspect { .. } => self.describe_pfail(),
             Kind::Relieved { .. } => self.describe_pfail_cleared(),
@@ -107,8 +125,8 @@ impl CaptionWriter<'_> {
             Kind::State { ok: false, .. } => self.describe_cluster_down(),
 
             Kind::Service(_) => {
-                self.caption.what.clone_from(&self.state.service.headline);
-                self.add_remark(&self.state.service.causes.join(" "));
+                self.caption.what.clone_from(&self.cursor.service.headline);
+                self.add_remark(&self.cursor.service.causes.join(" "));
             }
             Kind::Writable { since } => {
                 self.caption.what = self.run.formatter.describe_status(StatusMessage::Writable);
@@ -198,19 +216,24 @@ impl CaptionWriter<'_> {
         let are_shown = self.nodes.iter().all(|&node| self.run.source.selected.contains(node));
         let mut stopped = Vec::new();
         for &node in self.nodes {
-            let state = self.state.node(node);
-            stopped.push((
-                node,
-                state.slots_of(|owner| are_shown && owner == node && state.master.is_none()),
-            ));
+            let slots = if are_shown { self.state.own_slots(node) } else { SlotSet::default() };
+            stopped.push((node, slots));
         }
         self.headline(&RowContent::ProcessDown(cause, stopped));
+
+        let source = self.run.source;
+        if let [PageEvent { source: Some(exit), .. }] = self.events
+            && let Some(task) =
+                source.trace.describe_task_before_exit(*exit, &source.timeline.names)
+        {
+            self.add_remark(&task);
+        }
     }
 
     fn describe_start(&mut self) {
         let kind = match self.run.event_kind(self.first) {
             Some(EventKind::Fault(Fault::Resume(_))) => StartKind::Resumed,
-            _ if self.nodes.iter().all(|&node| self.state.node(node).start_count > 1) => {
+            _ if self.nodes.iter().all(|&node| self.state.start_count(node) > 1) => {
                 StartKind::Restarted
             }
             _ => StartKind::Started,
@@ -222,6 +245,28 @@ impl CaptionWriter<'_> {
             StartKind::Resumed => self.explain(Explanation::ViewKept),
             StartKind::Restarted => self.explain(Explanation::ViewLoaded),
             StartKind::Started => {}
+        }
+    }
+
+    fn describe_membership(&mut self) {
+        let NarrationContext { memberships, formatter, .. } = self.run;
+        let phrase = memberships.captions[&self.first_index];
+        self.caption.what =
+            formatter.describe_status(StatusMessage::Membership(self.nodes, phrase));
+
+        if phrase == MembershipPhrase::Joined {
+            self.explain(Explanation::KnownToAll);
+        } else if let Some(tables) =
+            memberships.explain(self.nodes, self.cursor.applied, self.state, formatter)
+        {
+            self.add_remark(&tables);
+        }
+        match phrase {
+            MembershipPhrase::Joining => self.explain(Explanation::JoinSpreads),
+            MembershipPhrase::BeingForgotten | MembershipPhrase::Removed => {
+                self.explain(Explanation::RemovalNeedsAll);
+            }
+            _ => {}
         }
     }
 
@@ -251,7 +296,7 @@ impl CaptionWriter<'_> {
                 let node = NodeNo(node);
                 self.explain(Explanation::LastCopyLost {
                     node,
-                    is_up: self.state.node(node).is_up(),
+                    is_up: self.state.process(node) == ProcessState::Running,
                 });
             }
         }

@@ -3,12 +3,11 @@
 use crate::page::event::{PageEventKind as Kind, RoleCause};
 use crate::page::narration::captions::CaptionWriter;
 use crate::page::narration::distinct;
-use crate::page::narration::replay::ranges;
 use sim_analysis::trace::formatter::Explanation;
 use sim_analysis::trace::{EventKind, RowContent};
-use sim_core::{Millis, SlotSet, Span};
+use sim_core::{Millis, Slot, SlotSet};
 use sim_engine::NodeNo;
-use sim_node::{Epoch, Notice};
+use sim_node::{Epoch, NodeRole, Notice};
 
 impl CaptionWriter<'_> {
     pub(super) fn describe_topology(&mut self) {
@@ -24,7 +23,7 @@ impl CaptionWriter<'_> {
             }
             Kind::Election { epoch, .. } => {
                 self.headline(&RowContent::VotesRequested(node, Epoch(epoch)));
-                self.explain(Explanation::VotesNeeded(self.state.node(node).quorum));
+                self.explain(Explanation::VotesNeeded(self.state.quorum(node)));
                 self.note_missed();
             }
             Kind::Vote { to, epoch, .. } => self.describe_votes(NodeNo(to), epoch),
@@ -73,7 +72,7 @@ impl CaptionWriter<'_> {
         }
 
         self.headline(&RowContent::ElectionScheduled { node, delay, rank });
-        if let Some(master) = self.state.node(node).master {
+        if let Some(master) = self.state.master_of(node) {
             self.explain(Explanation::ElectionDelay {
                 master,
                 is_immediate: delay.0 == 0,
@@ -85,8 +84,11 @@ impl CaptionWriter<'_> {
     /// Describes all votes of the election so far, as a row of the timeline does.
     fn describe_votes(&mut self, to: NodeNo, epoch: u64) {
         if self.peers.len() == 1 {
-            let from = distinct(self.state.votes[&(to.0, epoch)].iter().copied());
-            let needed = self.state.node(to).quorum.needed;
+            // The playback can be ahead of the page within an instant.
+            let voters = self.state.voters_for(to, Epoch(epoch));
+            let later = voters.iter().rev().take_while(|voter| !self.nodes.contains(voter)).count();
+            let from = distinct(voters[..voters.len() - later].iter().copied());
+            let needed = self.state.quorum(to).needed;
             self.headline(&RowContent::VotesGranted { to, epoch: Epoch(epoch), from, needed });
         } else {
             self.summary_headline();
@@ -124,7 +126,7 @@ impl CaptionWriter<'_> {
         // The slot change is only reported once nodes.conf is saved.
         let node = self.nodes[0];
         let slots =
-            Box::new(self.state.node(node).slots_of(|owner| owner == node || owner == old_master));
+            Box::new(self.state.slots_where(node, |owner| owner == node || owner == old_master));
         let is_elected = is_unexplained || !voters.is_empty();
         self.headline(&RowContent::Promoted { node, slots, epoch, is_elected });
 
@@ -135,12 +137,19 @@ impl CaptionWriter<'_> {
         } else {
             self.explain_rule();
         }
+
+        for event in self.consequences {
+            if let Kind::Observed { text, .. } = &event.what {
+                self.add_remark(&self.run.sentence(text));
+            }
+        }
     }
 
     fn describe_role_change(&mut self, master: NodeNo, cause: Option<RoleCause>) {
         self.headline(&RowContent::MasterChanged(self.nodes.to_vec(), master));
-        if matches!(cause, Some(RoleCause::Claim)) && self.run.source.selected.contains(master) {
-            self.explain(Explanation::ConfigEpoch(master, self.state.node(master).epoch));
+        let view = self.state.node(self.nodes[0]);
+        if let (Some(RoleCause::Claim), NodeRole::Replica(Some(id))) = (cause, view.role()) {
+            self.explain(Explanation::ConfigEpoch(master, view.config_epoch_of(id).0));
         }
         self.explain(match cause {
             Some(RoleCause::Claim) => Explanation::HigherEpochWins,
@@ -165,10 +174,16 @@ impl CaptionWriter<'_> {
 
         self.explain(Explanation::OwnSlots(
             node,
-            &self.state.node(node).slots_of(|owner| owner == node),
+            &self.state.slots_where(node, |owner| owner == node),
         ));
-        if let Some(period) = self.run.handovers_in(self.first.at, self.at) {
-            self.explain(Explanation::HandoverDowntime(Span(period.longest_gap)));
+        let period = self.run.handovers_in(self.first.at, self.at);
+        if let Some(gap) = period.and_then(|period| period.longest_gap_until(self.at)) {
+            self.explain(Explanation::HandoverDowntime(gap));
         }
     }
+}
+
+fn ranges(runs: &[(u16, u16)]) -> impl Iterator<Item = (Slot, Slot)> {
+    let slot = |number| Slot::new(number).expect("the number came from a slot");
+    runs.iter().map(move |&(first, last)| (slot(first), slot(last)))
 }

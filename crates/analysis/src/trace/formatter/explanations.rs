@@ -18,6 +18,10 @@ pub enum Explanation<'a> {
     ViewKept,
     FlagsKept,
 
+    JoinSpreads,
+    KnownToAll,
+    RemovalNeedsAll,
+
     PingLost,
     PongLost,
     MessageDelayed(Span),
@@ -103,6 +107,14 @@ impl EventFormatter<'_> {
             }
             Explanation::FlagsKept => {
                 "A node keeps its failure flags until the flagged peer responds again."
+            }
+
+            Explanation::JoinSpreads => {
+                "CLUSTER MEET introduces a node to one member, and gossip to the others."
+            }
+            Explanation::KnownToAll => "A member knows every running member, and is known to each.",
+            Explanation::RemovalNeedsAll => {
+                "A node is removed once every running member has forgotten it."
             }
 
             Explanation::PingLost => "The ping is not delivered.",

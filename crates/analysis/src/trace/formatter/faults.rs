@@ -78,6 +78,9 @@ impl EventFormatter<'_> {
     }
 
     fn other_faults(&self, faults: &[Fault]) -> String {
+        if let Some(text) = self.describe_impairments(faults) {
+            return text;
+        }
         match faults {
             [Fault::Move(..), ..]
                 if faults.iter().all(|fault| matches!(fault, Fault::Move(..))) =>

@@ -9,6 +9,35 @@ pub fn lost_writes(writes: u64) -> String {
     format!("{} lost", writes_phrase(writes))
 }
 
+/// Describes the loss of `count` writes of steps. `first` quotes the first, which `cause` explains.
+#[must_use]
+pub fn lost_commands(
+    names: &DisplayNames,
+    first: &str,
+    count: usize,
+    cause: WriteLossCause,
+) -> String {
+    if count > 1 {
+        return format!("{}, such as {first}", lost_writes(count as u64));
+    }
+    format!("the acknowledged {first} is lost: {}", describe_loss(names, cause, "it"))
+}
+
+/// Describes lost writes of steps that `nodes` have again. `first` quotes the first.
+#[must_use]
+pub fn restored_commands(
+    names: &DisplayNames,
+    first: &str,
+    count: usize,
+    nodes: &[NodeNo],
+) -> String {
+    let nodes = names.list(nodes);
+    if count > 1 {
+        return format!("{} back on {nodes}, such as {first}", writes_phrase(count as u64));
+    }
+    format!("the acknowledged {first} is back on {nodes}")
+}
+
 /// Describes writes that only a replaced master can still have.
 #[must_use]
 pub fn missing_writes(writes: u64) -> String {

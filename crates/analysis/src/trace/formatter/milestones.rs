@@ -7,9 +7,12 @@ use sim_engine::Fault;
 pub const FIRST_SUSPICION: &str = "first PFAIL";
 pub const MARKED_FAIL: &str = "marked FAIL";
 pub const SLOTS_MOVE: &str = "slots move";
+pub const SLOTS_ASSIGNED: &str = "slots assigned";
 pub const WRITES_MISSING: &str = "writes missing";
 pub const WRITES_LOST: &str = "writes lost";
 pub const ALL_SERVED: &str = "all served";
+/// The end of an outage for the clients that move to the majority side, but not for all others.
+pub const SERVICE_RETURNS: &str = "service returns";
 
 /// Returns a short label if this is a key event.
 #[must_use]
@@ -31,6 +34,7 @@ pub fn label(content: &RowContent) -> Option<&'static str> {
         RowContent::QuorumReached { .. } => MARKED_FAIL,
         RowContent::VotesRequested(..) => "election",
         RowContent::Promoted { .. } => "new master",
+        RowContent::SlotsMoved { from: None, .. } => SLOTS_ASSIGNED,
         RowContent::SlotsMoved { .. } => SLOTS_MOVE,
         RowContent::AtomicMigration { is_start: true, .. } => "keys move",
         RowContent::TaskStarted(period) => period.phase_name(),

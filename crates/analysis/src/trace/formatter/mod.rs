@@ -7,6 +7,7 @@
 mod events;
 mod explanations;
 mod faults;
+mod impairments;
 mod losses;
 pub mod milestones;
 mod partitions;
@@ -17,9 +18,9 @@ mod tasks;
 
 pub use events::has_never_connected;
 pub use explanations::Explanation;
-pub use losses::{describe_loss, lost_writes, missing_writes};
+pub use losses::{describe_loss, lost_commands, lost_writes, missing_writes, restored_commands};
 pub(in crate::trace) use partitions::PathChange;
-pub use status::StatusMessage;
+pub use status::{MembershipPhrase, StatusMessage};
 pub use summaries::{Participants, SummaryAction};
 
 use crate::trace::Trace;

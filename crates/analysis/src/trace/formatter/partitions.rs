@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::trace::cuts::{Cuts, PartitionSides, PathGroup, PathSet, group_paths};
+use crate::trace::cuts::{Cuts, PartitionSides, PathGroup, PathSet, group_by_direction};
 use crate::trace::format::{join, verb};
 use crate::trace::formatter::EventFormatter;
 use sim_engine::{Fault, NodeNo, Site};
@@ -97,21 +97,12 @@ impl EventFormatter<'_> {
     /// Describes the paths that were cut or restored: first those in both directions, then the
     /// rest.
     fn describe_paths(&self, paths: &PathSet, change: PathChange) -> String {
-        let (mut two_way, one_way): (PathSet, PathSet) =
-            paths.iter().partition(|&&(from, to)| paths.contains(&(to, from)));
-        let mut clauses = Vec::new();
-
-        // Greedily take the sites with the most peers. Their clause covers both directions, so
-        // remove all their paths before grouping again.
-        while let Some(path_group) = group_paths(&two_way).into_iter().next() {
-            two_way.retain(|(from, to)| {
-                !path_group.from.contains(from) && !path_group.from.contains(to)
-            });
-            clauses.push(self.describe_two_way_paths(&path_group, change));
-        }
+        let (two_way, one_way) = group_by_direction(paths);
+        let mut clauses =
+            Vec::from_iter(two_way.iter().map(|group| self.describe_two_way_paths(group, change)));
 
         let state = if change == PathChange::Cut { "cut" } else { "restored" };
-        for PathGroup { from, to } in group_paths(&one_way) {
+        for PathGroup { from, to } in one_way {
             clauses.push(format!(
                 "traffic from {} to {} is {state}",
                 self.list_sites(&from),
@@ -137,7 +128,7 @@ impl EventFormatter<'_> {
         }
     }
 
-    fn list_sites(&self, sites: &[Site]) -> String {
+    pub(super) fn list_sites(&self, sites: &[Site]) -> String {
         let nodes = sites.iter().filter(|site| matches!(site, Site::Node(_))).count();
         let mut names = Vec::new();
         let mut is_counted = false;

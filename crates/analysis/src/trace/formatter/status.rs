@@ -17,8 +17,21 @@ pub enum StatusMessage<'a> {
     NoneStarted,
     Healthy,
 
+    /// None of these running nodes has met another.
+    NoClusterYet(&'a [NodeNo]),
+    Membership(&'a [NodeNo], MembershipPhrase),
+    /// The first nodes do not list the second ones yet.
+    NotKnownYet(&'a [NodeNo], &'a [NodeNo]),
+    /// The nodes have not forgotten this one.
+    StillKnown(&'a [NodeNo], NodeNo),
+    /// The nodes have neither peers nor slots.
+    Alone(&'a [NodeNo]),
+
     Down(&'a [NodeNo]),
     Paused(&'a [NodeNo]),
+    ShuttingDown(&'a [NodeNo]),
+    /// The nodes are in a long command or system call.
+    Blocked(&'a [NodeNo]),
     Partitioned,
     PartlyCut,
 
@@ -56,6 +69,21 @@ pub enum StatusMessage<'a> {
     Writable,
 }
 
+/// The place of a node in the cluster, given how it got there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum MembershipPhrase {
+    Joining,
+    Joined,
+    BeingForgotten,
+    /// The node has been reset, or the lists of its peers are not available.
+    Leaving,
+    Removed,
+    /// The node's peers know it only by an ID that it has lost.
+    NewId,
+    Outside,
+}
+
 impl EventFormatter<'_> {
     /// Returns one or more complete sentences.
     #[must_use]
@@ -73,8 +101,29 @@ impl EventFormatter<'_> {
             StatusMessage::NoneStarted => "No node has started yet.",
             StatusMessage::Healthy => "All nodes are healthy.",
 
+            StatusMessage::NoClusterYet(nodes) => {
+                &format!("{} do not form a cluster yet.", self.names.list(nodes))
+            }
+            StatusMessage::Membership(nodes, phrase) => &self.describe_membership(nodes, phrase),
+            StatusMessage::NotKnownYet(nodes, peers) => &format!(
+                "{} not know {} yet.",
+                self.subject_with_verb(nodes, "does", "do"),
+                self.names.list(peers)
+            ),
+            StatusMessage::StillKnown(nodes, peer) => &format!(
+                "{} {}.",
+                self.subject_with_verb(nodes, "still knows", "still know"),
+                self.name(peer)
+            ),
+            StatusMessage::Alone(nodes) => &format!(
+                "{} no other node and no slots, so commands on keys get CLUSTERDOWN there.",
+                self.subject_with_verb(nodes, "knows", "know")
+            ),
+
             StatusMessage::Down(nodes) => &format!("{} down.", are(nodes)),
             StatusMessage::Paused(nodes) => &format!("{} paused.", are(nodes)),
+            StatusMessage::ShuttingDown(nodes) => &format!("{} shutting down.", are(nodes)),
+            StatusMessage::Blocked(nodes) => &format!("{} blocked.", are(nodes)),
             StatusMessage::Partitioned => "The network is partitioned.",
             StatusMessage::PartlyCut => "Part of the network is cut.",
 
@@ -117,6 +166,23 @@ impl EventFormatter<'_> {
             StatusMessage::Writable => "All clients can write again.",
         };
         text.to_owned()
+    }
+
+    fn describe_membership(&self, nodes: &[NodeNo], phrase: MembershipPhrase) -> String {
+        let (one, several) = match phrase {
+            MembershipPhrase::Joining => ("is joining the cluster", "are joining the cluster"),
+            MembershipPhrase::Joined => ("has joined the cluster", "have joined the cluster"),
+            MembershipPhrase::BeingForgotten => ("is being forgotten", "are being forgotten"),
+            MembershipPhrase::Leaving => ("is leaving the cluster", "are leaving the cluster"),
+            MembershipPhrase::Removed => {
+                ("has been removed from the cluster", "have been removed from the cluster")
+            }
+            MembershipPhrase::NewId => {
+                ("has a new ID that is not a member", "have new IDs that are not members")
+            }
+            MembershipPhrase::Outside => ("is not in a cluster yet", "are not in a cluster yet"),
+        };
+        format!("{}.", self.subject_with_verb(nodes, one, several))
     }
 
     fn introduction(&self, servers: &str) -> String {

@@ -1,9 +1,9 @@
 //! Describes long saves, loads and full resyncs, and the overflows of output buffers.
 
-use crate::trace::Trace;
 use crate::trace::format::{DisplayNames, duration};
 use crate::trace::formatter::sentence;
 use crate::trace::tasks::{Overflow, SyncSetback, TaskPeriod};
+use crate::trace::{RowContent, TimelineRow, Trace};
 use sim_core::Time;
 use sim_engine::NodeNo;
 use sim_node::{ByteSize, DataTask, ExceededLimit};
@@ -15,21 +15,23 @@ const STATUSES_MAX: usize = 2;
 impl TaskPeriod {
     /// Describes the start of the task, and how long it is going to take.
     pub(super) fn describe_start(&self, names: &DisplayNames) -> String {
-        let node = names.name(self.node);
+        let start = self.describe_bare_start(names);
         let time = duration(self.length());
-        let activity = match self.task {
-            DataTask::Save => "is blocked by a save",
-            DataTask::FinalSave => "is blocked by its final save",
-            DataTask::StartupLoad => "loads its data from disk",
-            DataTask::Resync => {
-                let source = self.source(names);
-                return format!("{node} starts a full resync{source}: {}", self.resync_times());
-            }
-        };
         match self.end {
-            Some(_) if self.is_complete => format!("{node} {activity} for {time}"),
-            Some(_) => format!("{node} {activity} for {time}, but exits before it has finished"),
-            None => format!("{node} {activity} for {time}, until the run ends"),
+            _ if self.task == DataTask::Resync => format!("{start}: {}", self.resync_times()),
+            Some(_) if self.is_complete => format!("{start} for {time}"),
+            Some(_) => format!("{start} for {time}, but exits before it has finished"),
+            None => format!("{start} for {time}, until the run ends"),
+        }
+    }
+
+    fn describe_bare_start(&self, names: &DisplayNames) -> String {
+        let node = names.name(self.node);
+        match self.task {
+            DataTask::Save => format!("{node} is blocked by a save"),
+            DataTask::FinalSave => format!("{node} is blocked by its final save"),
+            DataTask::StartupLoad => format!("{node} loads its data from disk"),
+            DataTask::Resync => format!("{node} starts a full resync{}", self.source(names)),
         }
     }
 
@@ -163,7 +165,29 @@ impl SyncSetback {
     }
 }
 
+impl TimelineRow {
+    /// Returns the description without hindsight. A task has its length at its end, not its start.
+    #[must_use]
+    pub fn text_without_hindsight(&self, names: &DisplayNames) -> String {
+        match &self.content {
+            RowContent::TaskStarted(period) => period.describe_bare_start(names),
+            RowContent::TaskEnded(period) => {
+                format!("{} after {}", period.describe_end(names), duration(period.length()))
+            }
+            _ => self.text.clone(),
+        }
+    }
+}
+
 impl Trace<'_> {
+    /// Returns a sentence on the save or load that the exit in `event` ends, if there is one.
+    #[must_use]
+    pub fn describe_task_before_exit(&self, event: usize, names: &DisplayNames) -> Option<String> {
+        let period = self.tasks.periods.iter().find(|period| period.end == Some(event))?;
+        let clause = format!("{} {}", names.name(period.node), period.past_predicate(names));
+        Some(sentence(&clause, names))
+    }
+
     /// Returns sentences on the nodes that are saving, loading or trying to sync at a time.
     #[must_use]
     pub fn task_statuses(&self, now: Time, names: &DisplayNames) -> Vec<String> {

@@ -76,6 +76,8 @@ pub(in crate::trace) struct TraceCursor<'s> {
     /// The number of events that have been applied.
     applied: usize,
     index: BTreeMap<SeriesKey, Vec<usize>>,
+    /// False if each series ends at the cursor, as if the run had not gone on.
+    pub(super) has_hindsight: bool,
 }
 
 impl<'s> TraceCursor<'s> {
@@ -99,6 +101,11 @@ impl<'s> TraceCursor<'s> {
             }
         }
         TraceCursor::with_index(trace, index)
+    }
+
+    /// Returns a cursor whose findings depend on no later event.
+    pub(in crate::trace) fn without_hindsight(trace: &'s Trace<'s>) -> TraceCursor<'s> {
+        TraceCursor { has_hindsight: false, ..TraceCursor::new(trace) }
     }
 
     /// Moves back to the start of the run.
@@ -130,6 +137,7 @@ impl<'s> TraceCursor<'s> {
             reporters,
             applied: 0,
             index,
+            has_hindsight: true,
         }
     }
 
@@ -317,7 +325,11 @@ impl<'s> TraceCursor<'s> {
 
     /// Returns the indices of all events of a series.
     pub(super) fn series(&self, series: SeriesKey) -> &[usize] {
-        self.index.get(&series).map_or(&[], Vec::as_slice)
+        let events = self.index.get(&series).map_or(&[][..], Vec::as_slice);
+        if self.has_hindsight {
+            return events;
+        }
+        &events[..events.partition_point(|&event| event < self.applied)]
     }
 
     /// Returns the indices of the events of a series up to now, and those of the later ones.

@@ -4,7 +4,7 @@
 //! replica then requests votes (§8.2), and wins a majority (§8.4).
 //!
 //! The analysis looks ahead to the time `end`, to distinguish a step that is still in progress from
-//! one that never completes.
+//! one that never completes. A cursor without hindsight takes every step for one in progress.
 
 use crate::trace::causes::{Impairment, NoReplyCause};
 use crate::trace::format::ShortNodeList;
@@ -217,7 +217,12 @@ impl TraceCursor<'_> {
             .next(SeriesKey::StartsAndResumes(master))
             .filter(|_| self.responsive_node(id).is_none());
         let deadline = returns.map_or(end, |event| event.at.min(end));
-        if self.next(SeriesKey::FailsOn(id)).is_none_or(|event| event.at > deadline) {
+        let is_detected = if self.has_hindsight {
+            self.next(SeriesKey::FailsOn(id)).is_some_and(|event| event.at <= deadline)
+        } else {
+            self.is_detection_under_way(replica, master, id)
+        };
+        if !is_detected {
             return self.explain_undetected(replica, master, id).into();
         }
 
@@ -273,6 +278,19 @@ impl TraceCursor<'_> {
         let impairments = uncertain.filter_map(|&voter| self.impairment(voter, id));
         let cause = impairments.max_by_key(Impairment::rank).map(|found| found.cause);
         PhaseKind::NodeTimeout { master, timeout, cause }.into()
+    }
+
+    /// Returns true if a quorum flags a master, or is going to unless it replies again.
+    fn is_detection_under_way(&self, replica: NodeNo, master: NodeNo, id: NodeIx) -> bool {
+        let PhaseKind::Undetected { flags, .. } = self.explain_undetected(replica, master, id)
+        else {
+            return false;
+        };
+        let voters = self.view.node(replica).voters();
+        let running = voters.iter().filter_map(|&voter| self.responsive_node(voter));
+        let count =
+            running.filter(|&voter| self.definite_no_reply_cause(voter, id).is_some()).count();
+        self.is_quorum_for(replica, QuorumCount { count: count.max(flags.count), ..flags })
     }
 
     /// Explains why no node has marked `node` as FAIL, when no later flag is expected either.
@@ -354,12 +372,31 @@ impl TraceCursor<'_> {
         let last = self.last(SeriesKey::Elections(replica));
         let next = self.next(SeriesKey::Elections(replica));
 
+        // The winner of an election reports its new role once it has saved nodes.conf.
+        if !self.has_hindsight
+            && let (Some(win), Some(Notice::Promoted { .. })) = (last, notice_of(last))
+            && self.now < win.at + slack
+        {
+            let save = PhaseKind::ConfigSave { node: replica };
+            return self.phase_until(save, replica, win.at + slack);
+        }
+
+        // Hindsight shows whether the votes arrive. Without it, they may until the election expires.
+        if !self.has_hindsight
+            && let (Some(request), Some(Notice::Election { .. })) = (last, notice_of(last))
+            && let expiry = request.at + self.view.node(replica).timing().election_timeout().span()
+            && self.now < expiry
+        {
+            return self.phase_until(PhaseKind::AwaitingVotes { replica }, replica, expiry);
+        }
+
         // The retry interval counts from the time at which the last election was due.
         let due = match (last, notice_of(last)) {
             (Some(event), Some(Notice::ElectionScheduled { delay: remaining, .. })) => {
                 let due = event.at + remaining.max(Millis(0)).span();
                 let is_held = matches!(notice_of(next), Some(Notice::Election { .. }));
-                if is_held || self.now < due || self.trace.ended_at < due + slack {
+                let known_until = if self.has_hindsight { self.trace.ended_at } else { self.now };
+                if is_held || self.now < due || known_until < due + slack {
                     return self.phase_until(delay, replica, due + slack);
                 }
                 Some(due)
@@ -389,10 +426,11 @@ impl TraceCursor<'_> {
             }
         }
 
-        // The next cron run schedules the election.
+        // The next cron run schedules the election, unless it finds the data too old.
         let marked = self.last_time(SeriesKey::Failures(replica, master));
         let ready = marked.max(self.last_time(SeriesKey::StartsAndResumes(replica)));
-        self.phase_until(delay, replica, ready + slack)
+        let kind = if self.has_hindsight { delay } else { PhaseKind::Unexplained };
+        self.phase_until(kind, replica, ready + slack)
     }
 
     fn election_retry_phase(&self, replica: NodeNo, interval: Span) -> PhaseKind {

@@ -15,6 +15,7 @@ mod timers;
 
 pub(super) use cursor::TraceCursor;
 pub(super) use episodes::{Failover, FailoverKind, FailureEpisode, FailureHistory};
+pub(super) use refusal::UnservedSlots;
 
 use sim_core::{Millis, NodeIx, Slot, Span, Time, majority};
 use sim_engine::{NEVER, NodeNo, NodeView, SlotService};

@@ -4,12 +4,26 @@ use crate::trace::shard::cursor::{SeriesKey, TraceCursor};
 use crate::trace::shard::{CurrentPhase, PhaseKind};
 use crate::trace::timeline::annotations::slots_of;
 use sim_core::{NodeIx, Rule, SLOTS, Slot, Time, Timing, majority};
-use sim_engine::{NEVER, NodeNo, OutagePeriod, Site};
+use sim_engine::{NEVER, NodeNo, OutagePeriod, Site, SlotService};
 use sim_node::{DownReason, PauseReason, UnavailableCause};
+
+/// Slots that have had the same state since a time.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::trace) struct UnservedSlots {
+    pub(in crate::trace) first: Slot,
+    pub(in crate::trace) from: Time,
+    pub(in crate::trace) service: SlotService,
+}
+
+impl From<&OutagePeriod> for UnservedSlots {
+    fn from(period: &OutagePeriod) -> UnservedSlots {
+        UnservedSlots { first: period.first, from: period.from, service: period.service }
+    }
+}
 
 impl TraceCursor<'_> {
     /// Explains the state of slots in an outage that lasts until `end`.
-    pub(in crate::trace) fn find_phase(&self, period: &OutagePeriod, end: Time) -> CurrentPhase {
+    pub(in crate::trace) fn find_phase(&self, period: UnservedSlots, end: Time) -> CurrentPhase {
         let phase = self.find_protocol_phase(period, end);
 
         // Without a failover, it is the master's save or load that the slots wait for.
@@ -26,7 +40,7 @@ impl TraceCursor<'_> {
         }
     }
 
-    fn find_protocol_phase(&self, period: &OutagePeriod, end: Time) -> CurrentPhase {
+    fn find_protocol_phase(&self, period: UnservedSlots, end: Time) -> CurrentPhase {
         let service = &period.service;
         let (Some(node), Some(cause)) = (service.node, service.access.cause()) else {
             return self

@@ -22,7 +22,7 @@ pub(in crate::trace) struct TimelineAnnotations {
     pub(super) first_fail_events: BTreeMap<usize, bool>,
     /// The simulation events in which replicas were promoted.
     pub(super) promotions: BTreeSet<EventId>,
-    /// The commands that had an effect on a node.
+    /// The commands that had an effect on a node, or may still have one.
     pub(super) commands: BTreeSet<usize>,
 }
 
@@ -39,7 +39,9 @@ impl TimelineAnnotations {
                 annotations.commands.insert(command);
             }
             match event.kind {
-                EventKind::Input(ref input) if input.pod_event.is_some() => {
+                EventKind::Input(ref input)
+                    if input.pod_event.is_some() || input.is_concurrent_operation =>
+                {
                     annotations.commands.insert(index);
                 }
                 EventKind::Notice(node, Notice::ReportAdded { suspect: peer, reporter: by }) => {
@@ -91,7 +93,14 @@ impl TimelineAnnotations {
     ///
     /// Commands such as CLIENT PAUSE and DEL leave no notice, so their first harm counts instead.
     pub(in crate::trace) fn time_origin(&self, trace: &Trace<'_>) -> Time {
-        let action = trace.events.get(self.first_action).map_or(trace.ended_at, |event| event.at);
+        let action = match trace.events.get(self.first_action) {
+            Some(event) => event.at,
+            // The state at the end would hide what a session in the playground has done on the way.
+            None if (0..trace.events.len()).any(|event| is_delayed(trace, event)) => {
+                trace.started_at.max(trace.service.clients.start())
+            }
+            None => trace.ended_at,
+        };
         let histories = [&trace.service.clients].into_iter().chain(&trace.service.majority);
         let outage = histories.filter_map(|history| Some(history.outages().first()?.from));
         let lost_keys = trace.data.losses.iter().filter_map(|loss| Some(loss.event?.at));
@@ -141,6 +150,10 @@ impl TimelineAnnotations {
             ),
         }
     }
+}
+
+fn is_delayed(trace: &Trace<'_>, event: usize) -> bool {
+    trace.input(event).is_some_and(|input| input.is_delayed)
 }
 
 /// Returns the index of the first event after the cluster has started to serve all slots, or zero

@@ -73,8 +73,6 @@ pub(in crate::trace) struct TimelineBuilder<'s> {
     pub(super) failures: BTreeSet<NodeIx>,
     /// Those masters, and the replicas whose failure appears.
     pub(super) flagged: BTreeSet<NodeIx>,
-    /// True if one master flags another at any time in the run.
-    pub(super) has_flagged_master: bool,
     /// Nodes that have crashed but whose process has not exited yet.
     crashed: BTreeSet<NodeNo>,
     /// Nodes that have been in `cluster_state:ok` at least once.
@@ -111,11 +109,6 @@ impl<'s> TimelineBuilder<'s> {
             drafts: Vec::new(),
             failures: BTreeSet::new(),
             flagged: BTreeSet::new(),
-            has_flagged_master: trace
-                .failures
-                .episodes
-                .iter()
-                .any(|episode| episode.had_slots && episode.peak_flags.count > 0),
             crashed: BTreeSet::new(),
             votes: BTreeMap::new(),
             migrated: None,
@@ -321,7 +314,7 @@ impl<'s> TimelineBuilder<'s> {
         let trace = self.trace;
 
         match notice {
-            Notice::Pfail { peer, reason } => self.pfail_row(node, peer, reason),
+            Notice::Pfail { peer, reason } => self.pfail_row(index, node, peer, reason),
             Notice::PfailCleared(about) => self.pfail_cleared(node, about),
             Notice::ReportAdded { suspect: peer, reporter: basis } => {
                 self.failure_report(index, node, peer, basis)

@@ -37,11 +37,20 @@ impl TimelineBuilder<'_> {
 
     /// Returns true if the timeline shows the flags of `node` for a peer. It omits those for a
     /// running replica if a master has failed too, as on the minority side of a partition.
-    fn shows_flags(&self, node: NodeNo, peer: NodeIx) -> bool {
+    fn shows_flags(&self, index: usize, node: NodeNo, peer: NodeIx) -> bool {
         self.selected_events.is_some()
             || self.view.node(node).role_of(peer) == NodeRole::Master
             || self.view.named(peer).is_some_and(|peer| !self.view.node(peer).is_responsive())
-            || !self.has_flagged_master
+            || !self.has_failing_master(index)
+    }
+
+    /// Returns true if a master with slots is down, cut off or flagged at an event.
+    fn has_failing_master(&self, index: usize) -> bool {
+        let episodes = &self.trace.failures.episodes;
+        let begun = &episodes[..episodes.partition_point(|episode| episode.start <= index)];
+        begun.iter().rev().filter(|episode| episode.had_slots).any(|episode| {
+            episode.end.is_none_or(|(end, _)| index < end) || self.is_flagged_anywhere(episode.id)
+        })
     }
 
     /// Remembers that the timeline shows a flag for a peer, so that it also shows the flag's end.
@@ -56,12 +65,13 @@ impl TimelineBuilder<'_> {
     /// Returns the row for a PFAIL event.
     pub(super) fn pfail_row(
         &mut self,
+        index: usize,
         node: NodeNo,
         about: NodeIx,
         reason: PfailReason,
     ) -> Option<RowContent> {
         let is_full_timeline = self.selected_events.is_none();
-        if !self.shows_flags(node, about) {
+        if !self.shows_flags(index, node, about) {
             return None;
         }
         let peer = self.trace.node(about)?;
@@ -134,7 +144,7 @@ impl TimelineBuilder<'_> {
         peer: NodeIx,
         evidence: FailEvidence,
     ) -> Option<RowContent> {
-        if !self.shows_flags(node, peer) && !self.failures.contains(&peer) {
+        if !self.shows_flags(index, node, peer) && !self.failures.contains(&peer) {
             return None;
         }
         let peers = vec![self.trace.node(peer)?];

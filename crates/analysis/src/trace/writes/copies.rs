@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use crate::trace::writes::{AppliedWrite, HistoryId, HistoryTree, ShardLayout, WriteStatus};
 use sim_core::{Slot, Span, Time};
-use sim_engine::{NodeNo, RecordPayload, World};
+use sim_engine::{NodeNo, RecordPayload, TrafficRecord, World};
 use sim_node::Notice;
 
 /// The interval between samples. No record reports the progress of a replica.
@@ -37,6 +37,12 @@ struct FollowedWrite {
     index: usize,
     applied: AppliedWrite,
     slot: Slot,
+}
+
+/// A write that the owner of its slot lacks, or may lack, since a sample.
+pub(super) struct DoubtfulWrite {
+    pub(super) index: usize,
+    pub(super) since: Time,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -72,6 +78,7 @@ impl CopySampler {
             RecordPayload::Exited { .. }
                 | RecordPayload::Crashed { .. }
                 | RecordPayload::Fault(_)
+                | RecordPayload::Traffic(TrafficRecord::Dataset(..))
                 | RecordPayload::Notice {
                     notice: Notice::Promoted { .. }
                         | Notice::AdminCommandSucceeded(_)
@@ -87,29 +94,56 @@ impl CopySampler {
         !self.followed.is_empty()
     }
 
-    pub(super) fn sample(&mut self, world: &World, histories: &HistoryTree) {
+    /// Returns true if the next sample must not wait for its period.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.is_needed() && self.changed_at.is_some()
+    }
+
+    /// Records the states that have changed, and returns the writes that may have just been lost.
+    pub(super) fn sample(&mut self, world: &World, histories: &HistoryTree) -> Vec<DoubtfulWrite> {
         let changed_at = self.changed_at.take();
         let is_due = changed_at.is_some() || world.now() >= self.last_sample + PERIOD;
         if self.followed.is_empty() || !is_due {
-            return;
+            return Vec::new();
         }
         self.last_sample = world.now();
 
         let layout = ShardLayout::of(world);
         let positions = positions(world, histories);
         if changed_at.is_none() && positions == self.positions && layout.masters == self.masters {
-            return;
+            return Vec::new();
         }
 
+        let at = changed_at.unwrap_or(world.now());
+        let mut doubtful = Vec::new();
         for write in &self.followed {
-            let state = write.state(&positions, &layout, histories);
+            let holders = write.holders(&positions, histories);
+            let state = match (holders, layout.owner(write.slot)) {
+                (None, _) => WriteState::Unknown,
+                (Some(holders), Some(owner)) if !holders.contains(&owner) => {
+                    WriteState::MissingFrom(owner)
+                }
+                (Some(holders), _) => WriteState::Held(holders),
+            };
+
             let states = &mut self.states[write.index];
-            if states.last().is_none_or(|(_, last)| *last != state) {
-                states.push((changed_at.unwrap_or(world.now()), state));
+            let has_changed = states.last().is_none_or(|(_, last)| *last != state);
+            let is_news = has_changed || layout.masters != self.masters;
+            if is_news && !matches!(state, WriteState::Held(_)) {
+                doubtful.push(DoubtfulWrite { index: write.index, since: at });
+            }
+            if has_changed {
+                states.push((at, state));
             }
         }
         self.positions = positions;
         self.masters = layout.masters;
+        doubtful
+    }
+
+    pub(super) fn follows(&self, index: usize) -> bool {
+        let is_listed = self.followed.iter().any(|write| write.index == index);
+        is_listed && !self.states_of(index).is_empty()
     }
 
     pub(super) fn states_of(&self, index: usize) -> &[(Time, WriteState)] {
@@ -130,14 +164,14 @@ fn positions(world: &World, histories: &HistoryTree) -> Vec<DatasetPosition> {
 }
 
 impl FollowedWrite {
-    fn state(
+    /// Returns the nodes that have the write, or `None` if its history is hidden.
+    fn holders(
         &self,
         positions: &[DatasetPosition],
-        layout: &ShardLayout,
         histories: &HistoryTree,
-    ) -> WriteState {
+    ) -> Option<Vec<NodeNo>> {
         if histories.has_migrated_since(self.slot, self.applied.at) {
-            return WriteState::Unknown;
+            return None;
         }
 
         let mut holders = Vec::new();
@@ -145,12 +179,9 @@ impl FollowedWrite {
             match histories.status_at(self.applied, history, offset) {
                 WriteStatus::Kept => holders.push(node),
                 WriteStatus::Lost(_) => {}
-                WriteStatus::Unknown => return WriteState::Unknown,
+                WriteStatus::Unknown => return None,
             }
         }
-        match layout.owner(self.slot) {
-            Some(owner) if !holders.contains(&owner) => WriteState::MissingFrom(owner),
-            _ => WriteState::Held(holders),
-        }
+        Some(holders)
     }
 }

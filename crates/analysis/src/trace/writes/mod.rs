@@ -7,11 +7,13 @@
 mod ancestry;
 mod copies;
 mod layout;
+mod loss_times;
 mod read_back;
 mod script;
 
 pub(crate) use ancestry::{AppliedWrite, HistoryId, HistoryTree, WriteStatus};
 pub use copies::WriteState;
 pub use layout::ShardLayout;
+pub(super) use loss_times::LossTimes;
 pub use script::WriteHistory;
 pub(super) use script::{LostScriptWrite, ScriptWrites, WriteLog};

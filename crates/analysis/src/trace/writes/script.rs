@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::trace::clients::{ClientLoss, ClientTraffic};
-use crate::trace::writes::copies::CopySampler;
+use crate::trace::writes::copies::{CopySampler, DoubtfulWrite};
 use crate::trace::writes::read_back::WrittenValues;
 use crate::trace::writes::{AppliedWrite, HistoryTree, ShardLayout, WriteState, WriteStatus};
-use sim_core::{Reply, Slot, Time};
+use sim_core::{Reply, SharedSort, Slot, Time};
 use sim_engine::{
     ClientEvent, ClientNo, ClientOwner, NodeNo, RecordPayload, TrafficRecord, World, WriteLossCause,
 };
@@ -30,6 +30,9 @@ pub(in crate::trace) struct ScriptWrites {
     pub(in crate::trace) kept: usize,
     /// In the order in which they were sent.
     pub(in crate::trace) lost: Vec<LostScriptWrite>,
+    /// The losses as they became apparent during the run. A write that was not sampled until the
+    /// end has its final verdict here.
+    pub(in crate::trace) lost_so_far: Vec<LostScriptWrite>,
     pub(in crate::trace) undecided: Vec<UndecidedWrite>,
     /// True after a write without a key, such as FLUSHALL, whose fate is not followed.
     pub(in crate::trace) is_incomplete: bool,
@@ -47,10 +50,30 @@ pub struct WriteHistory {
     pub acknowledged_at: Time,
     /// Each change of the state. Only a loss is known unless deliveries were recorded.
     pub states: Vec<(Time, WriteState)>,
+    /// The time and the cause of each change to [`WriteState::Lost`].
+    pub losses: Vec<(Time, WriteLossCause)>,
     is_queued: bool,
 }
 
 impl WriteHistory {
+    /// Marks the write as lost from `at` until a node serves it again, as a former master can after a
+    /// restart. Does nothing if it is already lost by then, or has been saved in the meantime.
+    pub(in crate::trace) fn mark_lost(&mut self, at: Time, loss: &LostScriptWrite) {
+        let is_held = |state: &_| matches!(state, WriteState::Held(nodes) if !nodes.is_empty());
+        let known_at = at.max(loss.found_at.unwrap_or(at));
+        let next = self.states.partition_point(|&(since, _)| since <= known_at);
+        if let Some((_, state)) = self.states[..next].last()
+            && (*state == WriteState::Lost || is_held(state) && loss.found_at.is_some())
+        {
+            return;
+        }
+
+        let start = self.states.partition_point(|&(since, _)| since < at);
+        let gone = self.states[next..].iter().take_while(|(_, state)| !is_held(state)).count();
+        self.states.splice(start..next + gone, [(at, WriteState::Lost)]);
+        self.losses.push((at, loss.cause));
+    }
+
     /// Returns true if the reply to a command with these words can acknowledge the write.
     #[must_use]
     pub fn is_acknowledged_by(&self, args: &[Vec<u8>]) -> bool {
@@ -69,7 +92,7 @@ pub(in crate::trace) struct UndecidedWrite {
     pub(in crate::trace) keys: Vec<Vec<u8>>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(in crate::trace) struct LostScriptWrite {
     /// The index in [`ScriptWrites::histories`].
     pub(in crate::trace) history: usize,
@@ -81,6 +104,24 @@ pub(in crate::trace) struct LostScriptWrite {
     pub(in crate::trace) cause: WriteLossCause,
     /// The time of the promotion or restart that lost the write, if it followed the write.
     pub(in crate::trace) lost_at: Option<Time>,
+    pub(in crate::trace) applied_at: Time,
+    /// The time of the sample that showed the loss, or `None` for the verdict at the end.
+    pub(in crate::trace) found_at: Option<Time>,
+}
+
+impl LostScriptWrite {
+    pub(in crate::trace) fn slot(&self) -> Slot {
+        Slot::of_key(&self.keys[0])
+    }
+}
+
+/// The fate of a write, if the run ended now.
+enum WriteVerdict {
+    Kept,
+    /// The fate is unknown, but a later write has replaced the value.
+    Replaced,
+    Undecided,
+    Lost(LostScriptWrite),
 }
 
 /// An observer of the script's connections.
@@ -91,6 +132,8 @@ pub(in crate::trace) struct WriteLog {
     writes: Vec<SentWrite>,
     values: WrittenValues,
     copies: CopySampler,
+    /// The losses that samples have shown. `history` is still an index into `writes`.
+    found_losses: Vec<LostScriptWrite>,
     /// The servers that are not in cluster mode. Their keys belong to no slot owner.
     standalone: BTreeSet<NodeNo>,
     has_keyless_write: bool,
@@ -163,9 +206,27 @@ impl WriteLog {
         self.copies.is_needed()
     }
 
-    /// Records which nodes have the recent writes.
+    /// Returns true if the copies of a write may have changed since the last sample.
+    pub(in crate::trace) fn needs_sample(&self) -> bool {
+        self.copies.is_urgent()
+    }
+
+    /// Records which nodes have the recent writes, and judges those that their slot's owner may lack.
     pub(in crate::trace) fn sample_copies(&mut self, world: &World) {
-        self.copies.sample(world, &self.histories);
+        let doubtful = self.copies.sample(world, &self.histories);
+        if doubtful.is_empty() {
+            return;
+        }
+
+        let layout = ShardLayout::of(world);
+        let values = self.final_values(&layout, world);
+        let mut losses = Vec::new();
+        for DoubtfulWrite { index, since } in doubtful {
+            if let Some(WriteVerdict::Lost(loss)) = self.judge(index, &layout, &values) {
+                losses.push(LostScriptWrite { found_at: Some(since), ..loss });
+            }
+        }
+        self.found_losses.extend(losses);
     }
 
     fn record_traffic(&mut self, at: Time, record: TrafficRecord<'_>) {
@@ -276,62 +337,95 @@ impl WriteLog {
 
         let mut outcome =
             ScriptWrites { is_incomplete: self.has_keyless_write, ..ScriptWrites::default() };
+        let mut found_losses = self.found_losses.clone();
+        found_losses.shared_sort_by_key(|loss| loss.history);
+        let mut found_losses = found_losses.into_iter().peekable();
+
         for (index, write) in self.writes.iter().enumerate() {
             let (Some(applied), Some(acknowledged_at)) = (write.applied, write.acknowledged_at)
             else {
                 continue;
             };
+            let history = outcome.histories.len();
             outcome.acknowledged += 1;
             outcome.histories.push(WriteHistory {
                 text: write.text.clone(),
                 node: applied.node,
                 acknowledged_at,
                 states: self.copies.states_of(index).to_vec(),
+                losses: Vec::new(),
                 is_queued: write.is_queued,
             });
+            while let Some(loss) = found_losses.next_if(|loss| loss.history == index) {
+                outcome.lost_so_far.push(LostScriptWrite { history, ..loss });
+            }
 
-            let slot = Slot::of_key(&write.keys[0]);
-            let owner = layout.owner(slot).unwrap_or(applied.node);
-            let value = values[write.keys[0].as_slice()];
-            let is_rolled_back = index == value.last_write
-                && write.result.is_some()
-                && value
-                    .last_visible_write
-                    .is_some_and(|shown| shown < index && self.writes[shown].sets_string());
-
-            let fork = match self.write_status(applied, write.read_back, slot, &layout) {
-                WriteStatus::Lost(fork) => fork,
-                WriteStatus::Kept if !is_rolled_back => {
-                    outcome.kept += 1;
-                    continue;
-                }
-
-                // A migration or a power loss hides the history, so the final value decides. The
-                // fate of a write that a later one has replaced makes no difference.
-                WriteStatus::Unknown if value.last_visible_write >= Some(index) => {
-                    outcome.kept += usize::from(value.last_visible_write == Some(index));
-                    continue;
-                }
-                _ if is_rolled_back && !self.has_keyless_write => {
-                    self.histories.possibly_lossy_restart(applied, owner)
-                }
-                _ => {
+            match self.judge(index, &layout, &values) {
+                Some(WriteVerdict::Kept) => outcome.kept += 1,
+                Some(WriteVerdict::Undecided) => {
                     let (text, keys) = (write.text.clone(), write.keys.clone());
                     outcome.undecided.push(UndecidedWrite { text, keys });
-                    continue;
                 }
-            };
-            outcome.lost.push(LostScriptWrite {
-                history: outcome.histories.len() - 1,
-                text: write.text.clone(),
-                name: write.name,
-                keys: write.keys.clone(),
-                acknowledged: (acknowledged_at, applied.node),
-                cause: self.histories.loss_cause(applied, fork, owner),
-                lost_at: fork.map(|fork| fork.at).filter(|&at| at >= applied.at),
-            });
+                Some(WriteVerdict::Lost(loss)) => {
+                    let loss = LostScriptWrite { history, ..loss };
+                    if !self.copies.follows(index) {
+                        outcome.lost_so_far.push(loss.clone());
+                    }
+                    outcome.lost.push(loss);
+                }
+                Some(WriteVerdict::Replaced) | None => {}
+            }
         }
         outcome
+    }
+
+    /// Judges a write by the current state of the cluster. Returns `None` unless it is acknowledged.
+    fn judge(
+        &self,
+        index: usize,
+        layout: &ShardLayout,
+        values: &BTreeMap<&[u8], FinalValue>,
+    ) -> Option<WriteVerdict> {
+        let write = &self.writes[index];
+        let applied = write.applied?;
+        let acknowledged_at = write.acknowledged_at?;
+
+        let slot = Slot::of_key(&write.keys[0]);
+        let owner = layout.owner(slot).unwrap_or(applied.node);
+        let value = values[write.keys[0].as_slice()];
+        let is_rolled_back = index == value.last_write
+            && write.result.is_some()
+            && value
+                .last_visible_write
+                .is_some_and(|shown| shown < index && self.writes[shown].sets_string());
+
+        let fork = match self.write_status(applied, write.read_back, slot, layout) {
+            WriteStatus::Lost(fork) => fork,
+            WriteStatus::Kept if !is_rolled_back => return Some(WriteVerdict::Kept),
+
+            // A migration or a power loss hides the history, so the value decides.
+            WriteStatus::Unknown if value.last_visible_write == Some(index) => {
+                return Some(WriteVerdict::Kept);
+            }
+            WriteStatus::Unknown if value.last_visible_write > Some(index) => {
+                return Some(WriteVerdict::Replaced);
+            }
+            _ if is_rolled_back && !self.has_keyless_write => {
+                self.histories.possibly_lossy_restart(applied, owner)
+            }
+            _ => return Some(WriteVerdict::Undecided),
+        };
+        Some(WriteVerdict::Lost(LostScriptWrite {
+            history: index,
+            text: write.text.clone(),
+            name: write.name,
+            keys: write.keys.clone(),
+            acknowledged: (acknowledged_at, applied.node),
+            cause: self.histories.loss_cause(applied, fork, owner),
+            lost_at: fork.map(|fork| fork.at).filter(|&at| at >= applied.at),
+            applied_at: applied.at,
+            found_at: None,
+        }))
     }
 
     /// A read of the write's value settles the doubts about everything before the read.
