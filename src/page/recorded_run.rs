@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use crate::page::clients::ClientActivity;
-use crate::page::selection::shown_timeline;
 use crate::page::{CliRun, PageData, PageLogEntry, PageRun, ScriptRow};
 use sim_analysis::trace::{RecordingOptions, Timeline, Trace};
 use sim_core::Time;
@@ -14,6 +13,9 @@ use sim_runner::{
     StepProgress,
 };
 use sim_scenario::plan::{Plan, PlannedStep};
+
+/// The creation of a larger cluster has too many events to watch.
+const STARTUP_NODES_MAX: usize = 20;
 
 /// A completed run, ready to be rendered.
 #[derive(Debug)]
@@ -90,8 +92,18 @@ impl<'a> RecordedRun<'a> {
         let mut logs =
             LogCollector { entries: Vec::new(), clients: ClientActivity::default(), sink };
         let trace = run(&options, &mut logs)?;
-        let timeline = shown_timeline(&trace);
+        let timeline = Timeline::of(&trace);
         Ok(RecordedRun { trace, timeline, logs: logs.entries, clients: logs.clients })
+    }
+
+    /// Begins at the first start if the script builds its cluster, because the playground's user can act
+    /// from then on. A timeline and a recorded page begin once the cluster has formed.
+    pub(crate) fn including_startup(mut self) -> RecordedRun<'a> {
+        let plan = self.trace.plan;
+        if plan.initial_cluster.is_none() && plan.roster.members().count() <= STARTUP_NODES_MAX {
+            self.timeline = Timeline::with_startup(&self.trace);
+        }
+        self
     }
 
     /// Returns the inputs for rendering this run under `name`. If `node_filter` is not empty, the page is

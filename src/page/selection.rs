@@ -7,18 +7,6 @@ use sim_analysis::trace::{EventKind, Shard, Timeline, Trace, TraceEvent};
 use sim_engine::{Fault, NodeNo};
 use sim_node::{FailEvidence, Notice};
 
-/// The creation of a larger cluster has too many events to watch, and would be most of its page.
-const STARTUP_NODES_MAX: usize = 20;
-
-/// Returns the timeline whose time zero is the beginning of the page.
-pub(super) fn shown_timeline(trace: &Trace<'_>) -> Timeline {
-    if trace.plan.roster.members().count() <= STARTUP_NODES_MAX {
-        Timeline::with_startup(trace)
-    } else {
-        Timeline::of(trace)
-    }
-}
-
 #[derive(Debug, Default)]
 pub(super) struct ShownNodes(BTreeSet<NodeNo>);
 

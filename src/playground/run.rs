@@ -60,7 +60,7 @@ impl SliderValues {
 /// Runs a scenario and returns the serialised reply.
 pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, PageErrors> {
     let plan = load_to_run(name, text)?;
-    let played = RecordedRun::of(&plan, &mut Silence);
+    let played = RecordedRun::of(&plan, &mut Silence).including_startup();
     let trace = &played.trace;
     Ok(to_json(&RunReply {
         page: played.data(name, &[]),

@@ -7,8 +7,9 @@ import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { pathToFileURL } from "node:url";
 
-import { evaluateJson, measureCpu } from "./browser.mjs";
+import { NATIVE, evaluateJson, measureCpu } from "./browser.mjs";
 import { directory, open, write } from "./pages.mjs";
 import { IS_EXTENDED } from "./size.mjs";
 import { membershipErrors, parseTable, tableErrors } from "./truth/cluster-nodes.mjs";
@@ -32,6 +33,19 @@ function pageOf(name, text) {
   const file = join(directory, `${name}.toml`);
   writeFileSync(file, text);
   return write(file, name);
+}
+
+// Like `pageOf`, but with the playground's data, which also has the creation of a cluster.
+async function playgroundPageOf(name, text) {
+  const ask = async (request) => {
+    const options = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(request) };
+    return (await fetch(new URL("/engine?life-cycle", NATIVE), options)).json();
+  };
+  const [{ html }, { page }] = [await ask({ ask: "viewer" }), await ask({ ask: "run", name, text })];
+  const file = join(directory, `${name}.html`);
+  writeFileSync(join(directory, `${name}.toml`), text);
+  writeFileSync(file, `${html}<script type="application/json">${JSON.stringify(page).replaceAll("<", "\\u003c")}</script>`);
+  return pathToFileURL(file).href;
 }
 
 // Runs in the page. Returns the picture at a time, and the sheet of one node or the summaries of all.
@@ -102,18 +116,16 @@ function repliesOf(name, { nodes, requests }, times) {
 // Sends CLUSTER NODES to all nodes at the interesting times of a scenario, and compares the page with the replies.
 // Returns the states of membership and the number of open slots that were compared, and the run.
 async function compareWithReplies(page, name, text) {
-  const plain = await show(page, pageOf(name, text));
+  const plain = await show(page, await playgroundPageOf(name, text));
   const times = probeTimes(plain);
   const ports = plain.nodes.filter(({ id }) => id).map((node) => node.name);
   const probes = times.flatMap((at) => ports.map((port) => `"after ${at}ms redis-cli -p ${port} cluster nodes",`));
-  // The script is checked in the order of its text, so a step that starts the nodes has to precede the probes.
-  probes.unshift(`"after ${times.at(-1) + 5000}ms restart all",`);
   // The probes print too, and shift the random latencies.
   const probed = text
     .replace(/^ *"expect .*\n/gm, "")
     .replace(/,?\s*\]\s*$/, ', "wait 10s"]')
     .replace(/steps = \[/, (start) => start + probes.join("\n"));
-  const run = await show(page, pageOf(name, probed));
+  const run = await show(page, await playgroundPageOf(name, probed));
   const replies = repliesOf(name, run, times);
   const changesIn = (from, to) => [...run.events, ...run.changes].filter(({ at }) => from < at && at <= to);
 
