@@ -1,5 +1,7 @@
 //! Edits the text of a scenario while preserving its formatting and comments.
 
+use std::ops::Range;
+
 use toml_edit::{Document, DocumentMut, Item, Value};
 
 use crate::playground::error::{self, PageError};
@@ -77,20 +79,40 @@ pub(super) fn insert_step(
 
 /// Removes the user's steps that are due later than `at_micros`.
 pub(super) fn discard_later_steps(text: &str, at_micros: u64) -> Result<String, PageErrors> {
+    remove_actions(text, |actions| {
+        Some(insertion_index(actions, Span(at_micros), usize::MAX)..actions.len())
+    })
+}
+
+/// Removes one of the user's steps.
+pub(super) fn remove_step(text: &str, step: &str) -> Result<String, PageErrors> {
+    remove_actions(text, |actions| {
+        let index = actions.iter().position(|action| action == step)?;
+        Some(index..index + 1)
+    })
+}
+
+/// Removes the lines that `select` picks from the leading ones that [`insert_step`] may have added.
+fn remove_actions(
+    text: &str,
+    select: impl FnOnce(&[String]) -> Option<Range<usize>>,
+) -> Result<String, PageErrors> {
     let mut document = read(text)?;
     let inserted = inserted_steps(&load_to_run("scenario", text)?);
-    let max_preceding = inserted.unwrap_or(usize::MAX);
 
     let mut steps = StepList::of(&mut document).ok_or_else(missing_steps_error)?;
-    let texts = steps.texts();
-    let first = insertion_index(&texts, Span(at_micros), max_preceding);
-    let end = insertion_index(&texts, Span(u64::MAX), max_preceding);
-    for index in (first..end).rev() {
+    let mut actions = steps.texts();
+    actions.truncate(insertion_index(&actions, Span(u64::MAX), inserted.unwrap_or(usize::MAX)));
+    let Some(removed) = select(&actions) else {
+        return Err(vec![PageError::plain("a fault of the script would have no effect")]);
+    };
+    for index in removed.rev() {
         steps.remove(index);
+        actions.remove(index);
     }
 
     if inserted.is_some() {
-        let kept = texts[..first].iter().filter(|step| !step.starts_with('>')).count();
+        let kept = actions.iter().filter(|line| !line.starts_with('>')).count();
         document["script"]["inserted"] = toml_edit::value(kept as i64);
     }
     Ok(document.to_string())

@@ -69,6 +69,8 @@ enum PageRequest {
     Act { text: String, at: JsInteger, step: String, lasts: JsInteger },
     /// Removes the steps that `act` has added for a time later than `at`.
     Discard { text: String, at: JsInteger },
+    /// Removes one step that `act` has added, given with its `after`.
+    Remove { text: String, step: String },
     /// Classifies a line that was typed into the command box.
     Interpret { text: String, line: String },
     /// Extends the final `wait` of the scenario.
@@ -169,6 +171,9 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         }
         PageRequest::Discard { text, at } => {
             to_json(&json!({ "text": edit::discard_later_steps(&text, at.0)? }))
+        }
+        PageRequest::Remove { text, step } => {
+            to_json(&json!({ "text": edit::remove_step(&text, &step)? }))
         }
         PageRequest::Interpret { text, line } => to_json(&input::interpret(&text, &line)?),
         PageRequest::GoOn { text } => to_json(&json!({ "text": edit::extend_script(&text)? })),

@@ -160,6 +160,7 @@ function enqueue(perform, action = {}) {
   const done = queue.then(async () => {
     const start = { text: TEXT.value, at: now };
     currentAction = action;
+    messageFeed?.hold();
     try {
       return await perform();
     } catch (error) {
@@ -174,6 +175,7 @@ function enqueue(perform, action = {}) {
       return false;
     } finally {
       currentAction = null;
+      messageFeed?.release();
     }
   });
   queue = done.catch(() => {});
@@ -181,12 +183,16 @@ function enqueue(perform, action = {}) {
 }
 
 // Returns the reason why a step that is due at `due` has no effect in the run `reply`, or null.
-function findStepError({ ending, ended, failure }, due, text) {
+function findStepError({ ending, ended, failure }, due, text, step) {
+  const culprit = failure ? text.slice(failure.from, failure.to).replace(/^(["'])(.*)\1$/, "$2") : "";
+  const isOtherAction = culprit.startsWith("after ") && !culprit.endsWith(` ${step}`);
+  // An assertion cannot be delayed, so this is a fault that has had no effect.
+  if (ending === "unexpected" && runResult.ending !== ending && isOtherAction) return { ...failure, ineffective: culprit };
+
   const isNewlyImpossible = ending === "impossible" && (runResult.ending !== "impossible" || ended < runResult.ended);
   if (isNewlyImpossible && ended > due) {
-    const later = text.slice(failure.from, failure.to).replace(/^"(.*)"$/, "$1");
-    const message = `it would make the later step \`${later}\` impossible`;
-    return { message, label: failure.label, isDiscardable: later.startsWith("after ") };
+    const message = `it would make the later step \`${culprit}\` impossible`;
+    return { message, label: failure.label, isDiscardable: culprit.startsWith("after ") };
   }
   if (isNewlyImpossible) return { message: failure.message, label: failure.label };
   if (ending === "done" || ended > Math.min(due, runResult.ended)) return null;
@@ -215,11 +221,21 @@ async function actNow(step) {
   const at = Math.max(0, now - runResult.began);
   const due = runResult.began + Math.max(1, Math.ceil(at / 1000)) * 1000;
   let error = null;
-  const isDone = await change({ ask: "act", at, step, lasts }, (reply, text) => (error = findStepError(reply, due, text)));
+  const isDone = await change({ ask: "act", at, step, lasts }, (reply, text) => (error = findStepError(reply, due, text, step)));
+  if (error?.ineffective) return withdrawFault(error.ineffective, step, wasPlaying);
   if (isDone) seek(due);
   if (error?.isDiscardable) $("notice").firstElementChild.append(" ", button("Discard the later steps", () => actInstead(step)));
   if (wasPlaying) startTime();
   return isDone;
+}
+
+// Removes a fault that `step` would end before it has had any effect, because the engine rejects such a script.
+async function withdrawFault(fault, step, wasPlaying) {
+  const isRemoved = await change({ ask: "remove", step: fault });
+  // The step is still needed if it also ends another fault, and is redundant otherwise.
+  if (isRemoved && !(await actNow(step))) notice();
+  if (wasPlaying) startTime();
+  return isRemoved;
 }
 
 // Selects the node that the terminal sends commands to.

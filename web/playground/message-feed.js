@@ -16,6 +16,8 @@ export class MessageFeed {
   #isFetching = false;
   /** True after a failed request, which would otherwise be repeated on every frame. */
   #isSuspended = false;
+  #isHeld = false;
+  #hasHeldRequest = false;
 
   /**
    * @param {{ ask(request: object): Promise<any> }} engine
@@ -32,6 +34,17 @@ export class MessageFeed {
   resume() {
     this.#isSuspended = false;
     this.failures.clear("messages");
+  }
+
+  /** Defers requests during an action. The engine answers in order, and the action would make them obsolete. */
+  hold() {
+    this.#isHeld = true;
+  }
+
+  release() {
+    const isDue = this.#hasHeldRequest;
+    this.#isHeld = this.#hasHeldRequest = false;
+    if (isDue) this.onArrival();
   }
 
   /**
@@ -58,7 +71,8 @@ export class MessageFeed {
    * @param {number | null} node
    */
   async #fetch(text, at, node) {
-    if (this.#isFetching || this.#isSuspended) return;
+    this.#hasHeldRequest = this.#isHeld;
+    if (this.#isFetching || this.#isSuspended || this.#isHeld) return;
     this.#isFetching = true;
     const reply = await this.engine.ask({ ask: "messages", text, at, node });
     this.#isFetching = false;

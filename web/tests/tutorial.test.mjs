@@ -261,10 +261,20 @@ test("an action in the past names the later step that it contradicts, and can re
   assert.equal(await cluster(page).locator('.node[data-node="7000"].crashed').count(), 1);
 });
 
-test("Slow down has an opposite, and each quick click on a jump counts", async (t) => {
+test("each fault has an opposite, also while the clock stands still", async (t) => {
   const page = await open(t, `${NATIVE}#sandbox`, LAPTOP);
-  for (const action of ["Slow down 7000", "+1 s", "Speed up 7000", "+1 s", "Slow down 7000"]) await perform(page, action);
+  const original = await textOf(page);
+  const pairs = [["Slow down 7000", "Speed up 7000"], ["Pause 7001", "Resume 7001"], ["Cut off 7002", "Heal network"]];
+  for (const action of pairs.flat()) await perform(page, action);
+  assert.equal(await textOf(page), original);
 
+  for (const [fault, repair] of pairs) for (const action of [fault, "+1 s", repair]) await perform(page, action);
+  assert.equal((await textOf(page)).match(/"after /g).length, 6);
+  assert.equal(await page.evaluate(() => runResult.ending), "done");
+});
+
+test("each quick click on a jump counts", async (t) => {
+  const page = await open(t, `${NATIVE}#sandbox`, LAPTOP);
   const before = await page.evaluate(() => now);
   await page.getByRole("button", { name: "+5 s" }).click({ clickCount: 4 });
   await settle(page);

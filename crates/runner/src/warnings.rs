@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use crate::failed_step::FailedStep;
-use crate::record::{CliStart, Record, Sink, SinkHooks, StepProgress};
+use crate::record::{CliProgress, CliStart, Job, Record, Sink, SinkHooks, StepProgress};
 use sim_core::{NodeId, Reply, Seed, Time};
 use sim_engine::{NodeNo, WorkloadDriver, World};
 use sim_scenario::Warning;
@@ -234,6 +234,10 @@ impl SinkHooks for WarningCollector<'_> {
 
     fn cli_started(&mut self, start: &CliStart) {
         self.sink.hooks().cli_started(start);
+    }
+
+    fn cli_progress(&mut self, at: Time, job: Job, progress: CliProgress<'_>) {
+        self.sink.hooks().cli_progress(at, job, progress);
     }
 
     fn identify_nodes(&mut self, id_of: &dyn Fn(NodeNo) -> Option<NodeId>) {

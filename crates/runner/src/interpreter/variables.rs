@@ -22,8 +22,9 @@ use sim_scenario::words::Line;
 pub(super) struct ScheduledValues {
     /// The nodes that the step's count selected.
     chosen: Vec<NodeNo>,
-    /// The variables and the ID of each node, if the step still has its placeholders.
-    unresolved: Option<(BTreeMap<String, BoundValue>, Vec<Option<NodeId>>)>,
+    /// The variables and the ID of each node. They are only kept for a step that refers to an ID.
+    variables: BTreeMap<String, BoundValue>,
+    ids: Vec<Option<NodeId>>,
 }
 
 impl dyn Backend<'_> + '_ {
@@ -87,8 +88,8 @@ impl dyn Backend<'_> + '_ {
         let mut values = ScheduledValues::default();
         if has_id_placeholder(step) {
             let view = self.view();
-            let ids = self.plan().roster.all().map(|node| view.id(node)).collect();
-            values.unresolved = Some((self.script().variables.clone(), ids));
+            values.ids = self.plan().roster.all().map(|node| view.id(node)).collect();
+            values.variables = self.script().variables.clone();
         } else if let Some(wanted) = count_of(step) {
             let candidates = select(self.plan(), &*self.view(), wanted.selector);
             values.chosen = choose_random(candidates, wanted.count, self.script().seed, number);
@@ -103,13 +104,14 @@ impl dyn Backend<'_> + '_ {
         step: &PlannedStep,
         scheduled: &ScheduledValues,
     ) -> RunResult<PlannedStep> {
-        let Some((variables, former_ids)) = &scheduled.unresolved else {
+        if !has_id_placeholder(step) {
             return self.resolve_preselected(number, step, &scheduled.chosen);
-        };
+        }
         let view = self.view();
-        let locate =
-            |node: NodeNo| (view.id(node).or(former_ids[node.index()]), view.address(node).port());
-        let resolved = resolve(self.plan(), step, variables, &locate);
+        let locate = |node: NodeNo| {
+            (view.id(node).or(scheduled.ids[node.index()]), view.address(node).port())
+        };
+        let resolved = resolve(self.plan(), step, &scheduled.variables, &locate);
         resolved.or_else(|reason| self.script().fail_as_invalid(&reason.message, reason.label))
     }
 
