@@ -115,6 +115,7 @@ fn network() -> impl Strategy<Value = NetworkTable> {
         |((latency, handshake, kernel), is)| {
             let [orphans, syn_back_off, back_off, nagle] = is;
             NetworkTable {
+                client_latency: handshake.clone(),
                 latency,
                 handshake,
                 kernel,
