@@ -65,8 +65,7 @@ pub(super) fn interpret(text: &str, line: &str) -> Result<TypedInput, PageErrors
             let has_address = cli.is_cluster_manager()
                 || cli.hosts.container.is_some()
                 || ["-h", "-p", "-u"].iter().any(|option| cli.option_value(option).is_some());
-            let is_interactive =
-                cli.is_session() || cli.is_cluster_manager() || cli.reads_argument();
+            let is_interactive = cli.is_session() || cli.is_cluster_manager();
             Ok(TypedInput::Program { text: line.to_owned(), has_address, is_interactive })
         }
         Step::Command(Command::RedisCli(cli))

@@ -194,6 +194,7 @@ function findStepError({ ending, ended, failure }, due, text, step) {
     const message = `it would make the later step \`${culprit}\` impossible`;
     return { message, label: failure.label, isDiscardable: culprit.startsWith("after ") };
   }
+  if (isNewlyImpossible && step.startsWith("redis-server")) return { message: failure.label };
   if (isNewlyImpossible) return { message: failure.message, label: failure.label };
   if (ending === "done" || ended > Math.min(due, runResult.ended)) return null;
   return { message: endOfRunText(failure), hint: "go back to an earlier moment, or edit the scenario under Tools" };

@@ -279,6 +279,11 @@ function interruptCli() {
 async function executeLine(line, sendCommand) {
   const input = await ENGINE.ask({ ask: "interpret", text: TEXT.value, line });
   if (input.mistakes) return refuseChange(input.mistakes);
+  // redis-cli would print the control sequence that clears a terminal.
+  if (input.text === "clear") {
+    showTerminal(false);
+    return true;
+  }
   if (input.is === "command" || input.is === "program") return sendCommand(input);
   if (input.is === "step") return takeLessonStep(input.text) || (input.has_output ? sendNow(input.text) : actNow(input.text));
 
@@ -291,7 +296,10 @@ async function executeLine(line, sendCommand) {
 function sendTyped({ is, text, has_address: hasAddress, is_interactive: isInteractive }) {
   const cli = openCli();
   if (cli && is === "command") {
-    if (openPrompt() !== null) return sendNow(`> ${text}`.trimEnd());
+    // With the clock stopped, a node that has just been resumed has not replied yet.
+    const pause = terminalState.nextPause(cli, now);
+    if (!cli.is_cluster_manager && pause > now && pause - now <= SECONDS * 1e6) seek(pause);
+    if (openPrompt() !== null || text === "^C") return sendNow(`> ${text}`.trimEnd());
     if (!cli.is_cluster_manager) return refuseChange([{ message: "redis-cli is waiting for a reply", hint: "let time pass, or press Ctrl-C" }]);
   }
 

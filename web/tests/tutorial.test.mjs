@@ -219,6 +219,19 @@ test("a click answers with an ID, output appears as it is produced, and Ctrl-C l
   assert.ok(slots > 5462 && slots < 5762, `${slots} slots`);
 });
 
+test("a session names the node that keeps it waiting, and goes on once that is resumed", async (t) => {
+  const page = await open(t, `${NATIVE}#sandbox`, LAPTOP);
+  for (const line of ["redis-cli -p 7000", "pause 7000", "ping"]) await type(page, line);
+  assert.equal(await lastEntry(page, "pre"), "(no reply yet: 7000 is paused)\n");
+  await type(page, "dbsize");
+  assert.match(await notice(page), /waiting for a reply/);
+
+  for (const line of ["resume 7000", "dbsize"]) await type(page, line);
+  assert.equal(await lastEntry(page, "pre"), "(integer) 0\n");
+  await type(page, "exit");
+  assert.ok(await page.locator("#port").isVisible());
+});
+
 test("while the clock runs, a prompt appears at once, and a long reshard is played quickly", async (t) => {
   const page = await open(t, `${NATIVE}#sandbox`, { ...LAPTOP, reducedMotion: "no-preference" });
   await type(page, "redis-cli --cluster reshard 127.0.0.1:7000 --cluster-from {7000.id} --cluster-to {7001.id} --cluster-yes");
