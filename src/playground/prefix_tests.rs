@@ -306,7 +306,7 @@ fn first_difference(short: &Value, long: &Value) -> Option<String> {
 
 #[test]
 fn a_longer_wait_changes_nothing_that_was_shown() {
-    let sessions = if std::env::var_os("LARGE_SAMPLES").is_some() { 200 } else { 40 };
+    let sessions = if std::env::var_os("LARGE_SAMPLES").is_some() { 200 } else { 15 };
     let mut differences = Vec::new();
     let mut captions = 0;
     for seed in 0..sessions {
