@@ -47,6 +47,7 @@ async function pointerOf(page, { hasTouch }) {
 
 test("a running node's reply is shown although the clock is stopped", async (t) => {
   const page = await openSandbox(t);
+  await page.evaluate('enqueue(() => change({ ask: "set", key: "network.client-latency", value: "200ms..350ms" }))');
   const replies = [["ping", /^PONG/], ["set c 1; get c; get c", /"1".*"1"/s], ["cluster nodes", /myself,master/]];
   for (const [command, reply] of firstFew(3, Array(4).fill(replies).flat())) {
     await perform(page, `7001> ${command}`);
@@ -118,14 +119,12 @@ test("the space bar runs and stops the clock after a click, but presses a button
 });
 
 for (const [device, options] of Object.entries({ "click": LAPTOP, "tap": PHONE })) {
-  test(`a double ${device} acts once in the playground`, async (t) => {
+  test(`a double ${device} acts once in the playground, except on a jump`, async (t) => {
     const page = await openSandbox(t, options);
     const press = await pointerOf(page, options);
     const jump = await centreOf(page.getByRole("button", { name: "+1 s" }));
     await press(jump, 0);
     await press(jump, 200, 2);
-    assert.equal(await timeOf(page), 1_000_000);
-    await press(jump, 2000);
     assert.equal(await timeOf(page), 2_000_000);
 
     // The sheet opens under the pointer.

@@ -123,7 +123,7 @@ test("every milestone has a name, at least while it is the current one", async (
   const page = await open(t, minority, { viewport: { width: 1280, height: 800 } });
   const shown = () => page.locator(".names button:visible").allTextContents();
   const failover = ["cut", "first PFAIL", "marked FAIL", "election", "new master"];
-  const names = [...failover, "writes missing", "heal", "writes lost", "all served"];
+  const names = [...failover, "writes missing", "service returns", "heal", "writes lost", "all served"];
   assert.deepEqual(await shown(), names);
   await page.setViewportSize({ width: 320, height: 700 });
   await page.waitForFunction(() => document.querySelector(".names [hidden]"));

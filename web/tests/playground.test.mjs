@@ -397,7 +397,7 @@ test("stepping follows the script to its last reply", async (t) => {
   );
   const order = /segfault 7002.*wait until.*get key.*CLUSTERDOWN.*cluster nodes.*master,fail .*"Hello".*expect 7002/s;
   assert.match(marked.join("\n"), order);
-  assert.match(await cluster(page).locator(".client .command").textContent(), /3 lines/);
+  assert.match(await cluster(page).locator(".client .command").textContent(), /get key → "Hello"/);
 
   await page.locator("#script-steps").getByRole("button", { name: "get key" }).first().click();
   assert.match(await cluster(page).locator(".client .command").textContent(), /CLUSTERDOWN/);

@@ -24,6 +24,15 @@ export function waitClaims({ run, at, nodes, members, cuts, past, service }) {
     past.some(({ is, over }) => is === "promoted" && over === node) &&
     Object.values(service.shards).some((shard) => shard?.node === node && shard.is === "writes-held");
 
+  const hasForgotten = (node, about) =>
+    past.findLast((event) => ["known", "forgotten"].includes(event.is) && event.node === node && event.about === about)?.is === "forgotten";
+  const isUnknownToQuorum = (list, name) => {
+    const forgetful = list.split(/, | and /).map(nodeOf);
+    const voters = members.filter((node) => nodes[node].assigned.includes(node + 1));
+    const reporters = voters.filter((node) => node !== nodeOf(name) && !hasForgotten(node, nodeOf(name)));
+    return forgetful.every((node) => hasForgotten(node, nodeOf(name))) && reporters.length <= voters.length / 2;
+  };
+
   const claims = [
     [new RegExp(`^(?:${run.outcome.phases.map(({ name }) => name).join("|")}): (.*)\\.$`, "i"), isOfPhase],
     [/^((?:Redis|Valkey) [\d.]+ (?:fixes this|staggers elections).*)\.$/, isOfPhase],
@@ -31,6 +40,7 @@ export function waitClaims({ run, at, nodes, members, cuts, past, service }) {
       /^Node timeout: .*must each wait .* for a reply from (\S+), counted/,
       (name) => isSilent(nodeOf(name)) && !isFailed(nodeOf(name)),
     ],
+    [/^Undetected: (.+) (?:has|have) forgotten (\S+), so no quorum can report it/, isUnknownToQuorum],
     [/^No replica: (\S+) does not respond/, (name) => isSilent(nodeOf(name))],
     [/^No majority: (\S+) reaches only/, (name) => stateOf(name).up && members.some(isSilent)],
     [/^FAIL hold: (\S+) is reachable, but (\S+) keeps FAIL .* or ([\d.]+) s\.$/, isHeld],
