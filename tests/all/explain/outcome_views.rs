@@ -126,11 +126,17 @@ fn lone_master_refuses_writes() {
 fn long_partition_has_sides_and_doomed_writes() {
     let steps = ["wait 3s", "partition 7000 | rest", "wait 2m", "heal", "wait 10s"];
     let texts = [
-        "Writes doomed (slots 0-5460): any that 7000 accepts never reach its successor 7003.",
         "On the side of 7000, slots 5461-16383 are not served.",
         "On the side of 7001 and 4 others, slots 0-5460 are not served.",
     ];
-    Scenario::new("partition", "", &steps).assert_views_agree(5, &texts);
+    let scenario = Scenario::new("partition", "", &steps);
+    scenario.assert_views_agree(5, &texts);
+
+    // Only the later promotion dooms these writes, and a page describes a moment without hindsight.
+    let doomed =
+        "Writes doomed (slots 0-5460): any that 7000 accepts never reach its successor 7003.";
+    assert!(unwrapped(&scenario.output("watch", &["--at", "5s"])).contains(doomed));
+    assert!(!scenario.page(&[])["events"].to_string().contains(doomed));
 }
 
 #[test]
