@@ -102,6 +102,24 @@ fn a_delayed_command_may_name_a_node_that_a_later_step_starts() {
 }
 
 #[test]
+fn only_the_terminal_follows_a_node_to_its_new_id() {
+    let steps = [
+        "after 1s on 7003 cluster reset hard",
+        "after 2s on 7000 echo {7003.id}",
+        "after 3s interactive: redis-cli -p 7000",
+        "after 4s > echo {7003.id}",
+        "on 7003 cluster myid",
+        "wait 5s",
+        "on 7003 cluster myid",
+    ];
+    let transcript = printed(UNNAMED, &steps);
+    let ids = Vec::from_iter(transcript.lines().filter(|line| line.starts_with('"')));
+    let [old, delayed, typed, new] = ids[..] else { panic!("{transcript}") };
+    assert_ne!(old, new);
+    assert_eq!([delayed, typed], [old, new]);
+}
+
+#[test]
 fn a_typed_password_is_not_shared() {
     let steps = [
         "after 1s interactive: redis-cli -p 7000 --askpass",

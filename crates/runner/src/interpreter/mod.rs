@@ -419,8 +419,7 @@ impl dyn Backend<'_> + '_ {
 
         self.script_mut().current_step = Some((index, self.now()));
         self.report_step_progress(step, StepProgress::Started(index));
-        let is_resolved_later = step.after.is_some() && variables::has_id_placeholder(step);
-        let outcome = if step.has_runtime_placeholders && !is_resolved_later {
+        let outcome = if step.has_runtime_placeholders && !self.is_resolved_when_due(number, step) {
             self.resolve_step(number, step).and_then(|step| self.step_with_review(number, &step))
         } else {
             self.step_with_review(number, step)

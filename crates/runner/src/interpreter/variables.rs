@@ -12,7 +12,8 @@ use sim_node::Flags;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{
-    self, Command, Context, Entry, LetValue, NodeCount, Selector, ShardRole, Step, TerminalInput,
+    self, CliRunMode, Command, Context, Entry, LetValue, NodeCount, Selector, ShardRole, Step,
+    TerminalInput,
 };
 use sim_scenario::template::{self, BoundValue, PlaceholderValue, TemplatePiece};
 use sim_scenario::words::Line;
@@ -83,6 +84,19 @@ impl dyn Backend<'_> + '_ {
         resolved.or_else(|reason| self.script().fail_as_invalid(&reason.message, reason.label))
     }
 
+    /// Returns true if a delayed step reads its node IDs when it is due. Fault schedules rely on
+    /// the earlier IDs, so that only applies to an open terminal, and to a node without an ID yet.
+    pub(super) fn is_resolved_when_due(&self, number: u64, step: &PlannedStep) -> bool {
+        if step.after.is_none() || !has_id_placeholder(step) {
+            return false;
+        }
+        match &step.step {
+            Step::Command(Command::Input(_)) => true,
+            Step::Command(Command::RedisCli(cli)) if cli.mode == CliRunMode::Interactive => true,
+            _ => self.resolve_step(number, step).is_err(),
+        }
+    }
+
     /// Returns the values that a delayed step keeps from the time at which it is scheduled.
     pub(super) fn scheduled_values(&self, number: u64, step: &PlannedStep) -> ScheduledValues {
         let mut values = ScheduledValues::default();
@@ -133,8 +147,8 @@ impl dyn Backend<'_> + '_ {
     }
 }
 
-/// Returns true if a step refers to a node's ID, which a delayed step only knows when it is due.
-pub(super) fn has_id_placeholder(step: &PlannedStep) -> bool {
+/// Returns true if a step refers to a node's ID.
+fn has_id_placeholder(step: &PlannedStep) -> bool {
     step.has_runtime_placeholders
         && step
             .lines()
