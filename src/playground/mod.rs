@@ -69,7 +69,7 @@ enum PageRequest {
     Act { text: String, at: JsInteger, step: String, lasts: JsInteger },
     /// Removes the steps that `act` has added for a time later than `at`.
     Discard { text: String, at: JsInteger },
-    /// Removes one step that `act` has added, given with its `after`.
+    /// Removes a step that `act` has added. `step` is its full text, including the `after` prefix.
     Remove { text: String, step: String },
     /// Classifies a line that was typed into the command box.
     Interpret { text: String, line: String },

@@ -20,7 +20,7 @@ struct MembershipChange<'a> {
 
 pub(super) struct Memberships<'a> {
     changes: BTreeMap<NodeNo, Vec<MembershipChange<'a>>>,
-    /// The events that deserve a caption, with its phrase.
+    /// The phrase of each membership change that gets a caption, by event index.
     pub(super) captions: BTreeMap<usize, MembershipPhrase>,
 }
 

@@ -104,7 +104,7 @@ pub(super) struct MessageRecorder {
     causes: Option<CauseRecords>,
 }
 
-/// The records that only a chain of causes needs.
+/// Additional state that is only recorded for a request for causes.
 #[derive(Default)]
 struct CauseRecords {
     triggers: TriggerTracker,

@@ -1,4 +1,5 @@
-//! Finds what keeps each running process busy. The activity at a time depends on no later event.
+//! Tracks when each process is saving, loading, syncing, blocked or shutting down. The result for a
+//! given time does not depend on later events.
 
 use std::collections::{BTreeMap, BTreeSet};
 

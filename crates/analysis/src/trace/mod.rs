@@ -140,7 +140,8 @@ pub struct Trace<'a> {
     /// Sampled values of the keys used in the script's commands. Empty unless they were
     /// [requested](RecordingOptions::samples_keys).
     pub key_samples: Vec<KeySample>,
-    /// The slots that each node opens and closes. In a simulated run, they are sampled with the keys.
+    /// Changes to each node's migrating and importing slots. A simulated run only records them if
+    /// [`RecordingOptions::samples_keys`] is set.
     pub open_slot_changes: Vec<OpenSlotChange>,
     /// The keys that were lost or stranded.
     pub data: DataRecord,

@@ -1,7 +1,8 @@
 //! Samples the state that no notice reports: a node's open slots, and a pending shutdown.
 //!
 //! A node's admission lists only the open slots that redirect clients, so it lacks those of a cluster
-//! that is down. A node is only sampled from an event that can begin such a state until it has ended.
+//! that is down. To save time, sampling of a node starts at an event that can open a slot or begin a
+//! shutdown, and stops once it has neither.
 
 use std::collections::{BTreeMap, BTreeSet};
 
