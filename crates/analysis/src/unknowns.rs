@@ -17,6 +17,10 @@ pub const FASTEST_SPEED: u64 = 400 << 20;
 /// A load of this many node timeouts lets a failover complete.
 const SLOW_LOAD_TIMEOUTS: u64 = 4;
 /// The lines of a server's log that show how fast it loads.
+/// The part of its `maxmemory` that a shard of unknown size is assumed to use at most.
+const FULLEST_PERCENT: u64 = 90;
+/// Less data than this takes no time worth trying.
+const MUCH_DATA_MIN: u64 = 1 << 20;
 const LOAD_LOG_FILTER: &str = "grep -E 'RDB memory usage|DB loaded from'";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -88,9 +92,17 @@ pub fn much_data(plan: &Plan) -> Option<ShardData> {
     if plan.facts.size != Unknown || plan.restart_time() > Span::ZERO {
         return None;
     }
-    Some(
-        plan.nodes.first()?.data.loading_for(plan.longest_node_timeout().times(SLOW_LOAD_TIMEOUTS)),
-    )
+    let mut data =
+        plan.nodes.first()?.data.loading_for(plan.longest_node_timeout().times(SLOW_LOAD_TIMEOUTS));
+
+    // A cluster that accepts writes has less data than its `maxmemory`.
+    for node in &plan.nodes {
+        if node.config.maxmemory != 0 && !node.config.has_eviction_policy() {
+            let fitting = node.config.maxmemory / 100 * FULLEST_PERCENT;
+            data.ballast.bytes = data.ballast.bytes.min(fitting);
+        }
+    }
+    (data.ballast.bytes >= MUCH_DATA_MIN).then_some(data)
 }
 
 /// Returns a variant for each end of each unknown fact of `plan`.

@@ -9,7 +9,8 @@ use sim_scenario::plan::{NodePlan, Plan};
 
 /// Returns the world setup for running `plan` with `seed`.
 pub fn of(plan: &Plan, seed: Seed) -> Setup {
-    let mut nodes: Vec<NodeSetup> = plan.nodes.iter().map(|node| node_setup(plan, node)).collect();
+    let host = HostProperties { writes: plan.write_load(None), ..plan.header.host.clone() };
+    let mut nodes: Vec<NodeSetup> = plan.nodes.iter().map(|node| node_setup(node, &host)).collect();
     for shard in &plan.masters {
         let dataset = plan.nodes[shard.node.index()].data.dataset(&shard.slots);
         for member in shard.members() {
@@ -38,7 +39,7 @@ pub fn of(plan: &Plan, seed: Seed) -> Setup {
     }
 }
 
-fn node_setup(plan: &Plan, node: &NodePlan) -> NodeSetup {
+fn node_setup(node: &NodePlan, host: &HostProperties) -> NodeSetup {
     NodeSetup {
         ip: node.address.ip(),
         config: node.config.clone(),
@@ -46,7 +47,7 @@ fn node_setup(plan: &Plan, node: &NodePlan) -> NodeSetup {
         pids: node.pids.clone(),
         disk: Disk { nodes_conf: node.nodes_conf.as_deref().map(Into::into), ..Disk::default() },
         dataset: None,
-        host: HostProperties { writes: node.data.write_rate(), ..plan.header.host.clone() },
+        host: host.clone(),
         clock_offset: node.clock_offset,
     }
 }

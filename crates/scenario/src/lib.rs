@@ -25,7 +25,6 @@ mod file;
 mod files;
 mod filters;
 mod guessed_keys;
-mod hash_tag;
 mod hidden;
 mod imports;
 pub mod listing;
@@ -69,7 +68,6 @@ pub use crate::file::{
 };
 pub use crate::files::NodeFile;
 pub use crate::filters::{Filter, FilterOutput};
-pub use crate::hash_tag::hash_tag;
 pub use crate::hidden::{for_sharing, hide_passwords, spells_out_password, without_passwords};
 pub use crate::imports::{FileSource, Files};
 pub use crate::located::Located;
@@ -81,6 +79,7 @@ pub use crate::relocate::{OptionOrigin, relocate};
 pub use crate::schema::schema;
 pub use crate::source::{ByteSpan, Source, SourceLocation, SourcePart};
 pub use crate::warning::{Warning, WarningKind};
+pub use sim_store::keys::hash_tag;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -33,12 +33,14 @@ const RESTART: &str = "wait 5s
     expect 7003 sync_full = 1";
 
 impl Case {
+    /// The flush is lazy, because no setting stretches a real one.
     fn scenario(&self, top_level: &str, setup: &str, config: &str) -> String {
         format!(
             "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\n{top_level}\n\
              script.steps = '''\n{setup}\n{RESTART}\n'''\n\
              [config]\ncluster-node-timeout = 3000\nsave = '3600 1'\nrepl-backlog-size = '256kb'\n\
-             rdbcompression = false\nclient-output-buffer-limit = 'replica {} 0 0'\n{config}",
+             rdbcompression = false\nreplica-lazy-flush = true\n\
+             client-output-buffer-limit = 'replica {} 0 0'\n{config}",
             self.hard_limit
         )
     }

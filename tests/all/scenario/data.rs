@@ -14,7 +14,7 @@ const SLOW: &str = "size = '1100mb'";
 const SLOW_SAVE: &str = "size = '1100mb', load-speed = '10gb'";
 const SLOW_LOAD: &str = "size = '1100mb', save-speed = '10gb'";
 
-fn scenario(version: &str, data: &str, config: &str, steps: &str) -> String {
+pub(super) fn scenario(version: &str, data: &str, config: &str, steps: &str) -> String {
     format!(
         "cluster = {{ masters = 3, replicas-per-master = 1, formed = true, version = '{version}' }}\n\
          data = {{ {data} }}\nscript.steps = '''\n{}\n'''\n\
@@ -24,7 +24,7 @@ fn scenario(version: &str, data: &str, config: &str, steps: &str) -> String {
 }
 
 /// Runs a scenario, and returns its transcript or its failure.
-fn outcome(text: &str) -> Result<String, String> {
+pub(super) fn outcome(text: &str) -> Result<String, String> {
     let plan = sim_scenario::load("data.toml", text.as_bytes(), &[])
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let (printed, summary) = common::try_run(&plan);
@@ -35,7 +35,7 @@ fn outcome(text: &str) -> Result<String, String> {
 }
 
 #[track_caller]
-fn assert_passes(version: &str, data: &str, config: &str, steps: &str) -> String {
+pub(super) fn assert_passes(version: &str, data: &str, config: &str, steps: &str) -> String {
     outcome(&scenario(version, data, config, steps)).unwrap_or_else(|error| panic!("{error}"))
 }
 
@@ -167,7 +167,9 @@ fn a_resync_loops_once_the_writes_overflow_the_output_buffer() {
 #[ignore = "slow"]
 fn the_soft_limit_needs_its_time_and_an_assumed_rate_overflows_nothing() {
     let drops = |data: &str, limit: &str, count: &str| {
-        let config = format!("client-output-buffer-limit = 'replica {limit}'");
+        // The stretched servers had too little data for a flush to take time.
+        let config =
+            format!("client-output-buffer-limit = 'replica {limit}'\nreplica-lazy-flush = true");
         let check = format!("expect 7000 client_output_buffer_limit_disconnections {count}");
         assert_passes("redis-7.4", data, &config, &format!("{RESYNC}; wait 60s; {check}"));
     };
@@ -175,6 +177,45 @@ fn the_soft_limit_needs_its_time_and_an_assumed_rate_overflows_nothing() {
     drops(&stated, "0 1mb 5", ">= 1");
     drops(&stated, "0 1mb 15", "= 0");
     drops(SLOW, "0 1mb 5", "= 0");
+}
+
+#[test]
+fn an_assumed_rate_does_not_exempt_the_writes_of_the_script() {
+    let config = "client-output-buffer-limit = 'replica 8mb 0 0'";
+    for (writes, drops) in [(20, 1), (5, 0)] {
+        let steps = format!(
+            "pause 7003; on 7000 eval \"for i=1,{writes} do redis.call('set',KEYS[1],\
+             string.rep('x',1000000)) end\" 1 b; wait 50s; \
+             expect 7000 client_output_buffer_limit_disconnections = {drops}"
+        );
+        assert_passes("redis-7.4", "size = '1gb'", config, &steps);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_setting_for_a_second_channel_decides_whether_a_resync_loops() {
+    let cases = [
+        ("valkey-9.1", "dual-channel-replication-enabled = true", "= 0"),
+        ("valkey-9.1", "dual-channel-replication-enabled = false", ">= 3"),
+        ("redis-8.10", "repl-rdb-channel = true", "= 0"),
+        ("redis-8.10", "repl-rdb-channel = false", ">= 3"),
+    ];
+    for (version, setting, drops) in cases {
+        let config = format!("client-output-buffer-limit = 'replica 16mb 0 0'\n{setting}");
+        let check = format!("expect 7000 client_output_buffer_limit_disconnections {drops}");
+        let steps = format!("{RESYNC}; wait 80s; {check}");
+        assert_passes(version, "size = '600mb', writes = '2mb'", &config, &steps);
+    }
+}
+
+#[test]
+fn info_shows_how_long_a_shutdown_still_waits_for_replicas() {
+    let steps = "redis-cli -p 7000 info server; expect not output contains 'shutdown_in'; \
+                 pause 7003; wait 2s; after 1ms stop 7000; wait 3s; \
+                 expect 7000 shutdown_in_milliseconds > 6500; \
+                 expect 7000 shutdown_in_milliseconds < 7500";
+    assert_passes("redis-7.4", "writes = '1kb'", "", steps);
 }
 
 #[test]

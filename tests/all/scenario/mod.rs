@@ -5,6 +5,8 @@ pub mod assertions;
 pub mod auto_wait;
 mod containers;
 mod data;
+mod data_flush;
+mod data_migration;
 mod directives;
 mod docker;
 mod errors;

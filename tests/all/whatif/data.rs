@@ -110,13 +110,15 @@ fn a_large_master_is_replaced_when_it_restarts() {
         "108 MB/s (INFO)",
         "an assumed 100 MB/s",
         "50 to 400 MB/s",
+        "Flushing a replica's old data adds 82 s",
     ];
     assert_has(&report(LARGE_MASTER, RESTART), &present, &["instantly", "little data"]);
 
-    // Redis 7.4.7 is down for 21 to 22 s, and has a replica again after two saves and two loads.
+    // Redis 7.4.7 is down for 21 to 22 s, and has a replica again after two saves, two loads and
+    // a flush of 82 s.
     let record = record(LARGE_MASTER, RESTART);
     assert!((15..=26).contains(&seconds(&record["outage_us"])), "{record}");
-    assert!((740..=820).contains(&seconds(&record["data"]["unsynced_us"])), "{record}");
+    assert!((822..=902).contains(&seconds(&record["data"]["unsynced_us"])), "{record}");
 }
 
 #[test]
@@ -158,7 +160,7 @@ fn a_ping_probe_does_not_protect_a_rollout_of_large_pods() {
 fn a_large_master_that_crashes_is_replaced_only_if_it_has_a_file_to_load() {
     let crash = "kill cache-0 for 2s";
     let present =
-        ["3 min to load 19 GB", "cache-1 is promoted", "no synced replica for about 10 min"];
+        ["3 min to load 19 GB", "cache-1 is promoted", "no synced replica for about 11 min"];
     let with_file = report(LARGE_PODS, &format!("{crash} --set 'config.save=3600 1'"));
     assert_has(&with_file, &present, &["LOST"]);
     let without_file = report(LARGE_PODS, &format!("{crash} --set 'config.save=\"\"'"));

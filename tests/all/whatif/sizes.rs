@@ -51,10 +51,10 @@ fn a_resync_is_full_if_the_replica_misses_more_than_the_backlog() {
 #[test]
 #[ignore = "slow"]
 fn varying_the_backlog_shows_the_resync_and_the_unsynced_time() {
-    // Each resync follows a save of 140 s and a load of 205 s. A full one repeats both, and sends a file.
+    // Each resync follows a save of 140 s and a load of 205 s. A full one repeats both, and flushes for 82 s.
     let args = format!("{RESTART} --vary config.repl-backlog-size=1mb,256mb");
     unwrapped(whatif(SMALL_BACKLOG, &args))
-        .assert(0, &["1mb full 12 min 12 min 256mb partial 6 min 6 min"])
+        .assert(0, &["1mb full 13 min 13 min 256mb partial 6 min 6 min"])
         .assert_lacks("other slots");
 
     let args = format!("{RESTART} {SMALL} --vary config.repl-backlog-size=1mb,256mb --format csv");

@@ -13,6 +13,7 @@ use sim_runner::interpreter::ClusterView;
 use sim_scenario::argv;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{InputLine, ProcessAction, RedisCli, Step};
+use sim_store::keys::SlotShare;
 
 /// The suffixes of the keys that a trial has in an open slot.
 pub(crate) const OPEN_SLOT_KEYS: [&str; 3] = ["", "b", "c"];
@@ -184,6 +185,9 @@ impl Action {
             Action::MoveKeys { from, to, slot } => {
                 let mut words = argv!["migrate", to.ip(), to.port(), "", 0, 5_000, "keys"];
                 words.extend(OPEN_SLOT_KEYS.map(|suffix| key_in(*slot) + suffix));
+                if plan.restart_time() > Span::ZERO {
+                    words.push(SlotShare::key_name(*slot));
+                }
                 vec![RedisCli::for_address(*from, words).into()]
             }
             Action::Sleep(seconds) => vec![Step::wait(Span::secs(*seconds))],

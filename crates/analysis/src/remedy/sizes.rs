@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn a_buffer_limit_holds_twice_the_writes_of_a_resync() {
-        // Saving, sending and loading take 614 s.
+        // Saving, sending, flushing and loading take 573 s.
         let busy = "data = { size = '20gb', writes = '1mb' }\n";
         assert_eq!(buffer_limit(&plan(busy)), Some(2 << 30));
 

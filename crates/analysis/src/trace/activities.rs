@@ -15,10 +15,10 @@ pub enum NodeActivity {
     Saving,
     /// The load at startup.
     Loading,
+    /// A flush, or any other long system call or command.
+    Blocked,
     /// The load of a full resync.
     LoadingResync,
-    /// Any other long system call or command.
-    Blocked,
     ShuttingDown,
     /// The transfer of a full resync, on the replica.
     Syncing,
@@ -84,6 +84,7 @@ impl Trace<'_> {
             let to = task.end.map(|event| self.events[event].at);
             let activity = match task.task {
                 DataTask::Save | DataTask::FinalSave => NodeActivity::Saving,
+                DataTask::Flush => NodeActivity::Blocked,
                 DataTask::StartupLoad => NodeActivity::Loading,
                 DataTask::Resync => NodeActivity::Syncing,
             };

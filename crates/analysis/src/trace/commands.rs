@@ -184,6 +184,11 @@ impl RunningCli {
             EventKind::Notice(_, Notice::Task(DataTask::Save, _)) => {
                 self.is_named("save") || self.is_named("debug")
             }
+            EventKind::Notice(_, Notice::Task(DataTask::Flush, _)) => {
+                let senders =
+                    ["flushall", "flushdb", "cluster", "exec", "eval", "evalsha", "fcall"];
+                senders.into_iter().any(|name| self.is_named(name))
+            }
             EventKind::Exited(_, Some(Exit::Shutdown))
             | EventKind::Notice(_, Notice::Task(DataTask::FinalSave, _)) => {
                 self.is_named("shutdown") || self.is_named("debug")

@@ -109,7 +109,7 @@ impl EventKind {
             EventKind::Notice(_, Notice::AdminCommandReceived(_) | Notice::DebugSleep(_))
                 | EventKind::Crashed(_)
                 | EventKind::Exited(_, Some(Exit::Shutdown))
-        ) || self.is_save_start()
+        ) || self.is_blocking_task_start()
     }
 
     /// Returns true for a stage of a long save, load or resync, or an exceeded output buffer limit.
@@ -118,13 +118,16 @@ impl EventKind {
         matches!(self, EventKind::Notice(_, Notice::Task(..) | Notice::OutputLimitExceeded { .. }))
     }
 
-    /// Returns true if a node starts a long save in the foreground.
-    pub(super) fn is_save_start(&self) -> bool {
+    /// Returns true if a node starts a long save or flush in the foreground.
+    pub(super) fn is_blocking_task_start(&self) -> bool {
         matches!(
             self,
             EventKind::Notice(
                 _,
-                Notice::Task(DataTask::Save | DataTask::FinalSave, TaskStage::Started)
+                Notice::Task(
+                    DataTask::Save | DataTask::FinalSave | DataTask::Flush,
+                    TaskStage::Started
+                )
             )
         )
     }

@@ -260,11 +260,13 @@ impl RowContent {
             RowContent::SyncFailed(..) => "fails-to-sync",
             RowContent::TaskStarted(period) => match period.task {
                 DataTask::Save | DataTask::FinalSave => "saves",
+                DataTask::Flush => "flushes",
                 DataTask::StartupLoad => "loads",
                 DataTask::Resync => "resyncs",
             },
             RowContent::TaskEnded(period) => match period.task {
                 DataTask::Save | DataTask::FinalSave => "ends-save",
+                DataTask::Flush => "ends-flush",
                 DataTask::StartupLoad => "ends-load",
                 DataTask::Resync => "ends-resync",
             },

@@ -12,7 +12,7 @@ use sim_node::{DataTask, ExceededLimit, Exit, NodeRole, Notice, TaskStage};
 /// A replica that was disconnected during its load notices within this time of the load's end.
 const STALE_LINK_MAX: Span = Span::secs(1);
 
-/// A period in which a node saves, loads or resyncs its data.
+/// A period in which a node saves, flushes, loads or resyncs its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TaskPeriod {
     pub(crate) node: NodeNo,
@@ -271,7 +271,7 @@ impl TaskScanner<'_> {
 
     fn open_period(&mut self, index: usize, node: NodeNo, task: DataTask) {
         let silent_since = match task {
-            DataTask::Save | DataTask::FinalSave => Some(index),
+            DataTask::Save | DataTask::FinalSave | DataTask::Flush => Some(index),
             DataTask::StartupLoad => Some(self.process_starts.get(&node).copied().unwrap_or(index)),
             DataTask::Resync => None,
         };

@@ -27,6 +27,8 @@ pub struct DataPhases {
     pub has_loaded: bool,
     /// Whether the node has loaded the data of its master, or has been dropped before it could.
     pub has_resynced: bool,
+    /// Whether a full resync has had to wait for the flush of the old data.
+    pub has_flushed: bool,
 }
 
 impl DataPhases {
@@ -193,6 +195,7 @@ impl<'a> ResyncLog<'a> {
             progress.phases.has_saved |= is_saving;
             progress.phases.has_loaded |= is_starting;
             progress.phases.has_resynced |= progress.is_syncing && server.is_loading();
+            progress.phases.has_flushed |= server.has_flushed_for_load();
 
             // A replica that was dropped during its load has a link for a moment, until it reads
             // the end of the connection.

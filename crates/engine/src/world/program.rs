@@ -9,7 +9,7 @@ use sim_node::config::{Config, ConfigError};
 use sim_node::config_file::ConfigEdit;
 use sim_node::{
     Boot, Capabilities, Ctx, DatasetState, Input, LinkEnd, LinkId, Node, PeerIx, Termination,
-    WriteRate,
+    WriteLoad,
 };
 use sim_store::keys::{Ballast, Dump, Keyspace, MemoryUsage};
 
@@ -58,7 +58,7 @@ pub trait Program: Sized {
     fn init_snapshot(&mut self, _ctx: &Ctx<'_>) {}
 
     /// See [`Node::set_data`].
-    fn set_data(&mut self, _ballast: Ballast, _writes: WriteRate) {}
+    fn set_data(&mut self, _ballast: Ballast, _writes: WriteLoad) {}
 
     /// Attaches an already synchronised replica to this master, and returns the dataset that the
     /// replica should load.
@@ -188,7 +188,7 @@ impl Program for Node {
         Node::init_snapshot(self, ctx);
     }
 
-    fn set_data(&mut self, ballast: Ballast, writes: WriteRate) {
+    fn set_data(&mut self, ballast: Ballast, writes: WriteLoad) {
         Node::set_data(self, ballast, writes);
     }
 

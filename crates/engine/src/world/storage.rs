@@ -10,7 +10,7 @@ use crate::world::{FaultError, Program, World};
 use sim_core::{NodeId, RngPurpose, SmallRngStream, Span};
 use sim_node::config::ConfigError;
 use sim_node::config_file::ConfigEdit;
-use sim_node::{Termination, WriteRate};
+use sim_node::{Termination, WriteLoad};
 use sim_store::keys::{Ballast, Keyspace};
 
 /// The state of a slow disk fault.
@@ -60,9 +60,9 @@ impl<P: Program> World<P> {
     }
 
     /// Sets a node's write rate, and the size of the data that it has in memory and on disk.
-    pub fn set_data(&mut self, node: NodeNo, ballast: Ballast, writes: WriteRate) {
+    pub fn set_data(&mut self, node: NodeNo, ballast: Ballast, writes: WriteLoad) {
         let Some(machine) = self.machines.get_mut(node.index()) else { return };
-        machine.setup.host.writes = writes;
+        machine.setup.host.writes = writes.clone();
         match &mut machine.running {
             Some(running) => running.program.set_data(ballast, writes),
             None => machine.disk.set_ballast(ballast),

@@ -41,6 +41,14 @@ impl Config {
         }
     }
 
+    /// Returns true if a diskless sync sends the stream in parallel with the RDB.
+    pub(crate) fn streams_during_sync(&self) -> bool {
+        if self.version.release().has_rdb_channel() {
+            return self.untyped_text("repl-rdb-channel", "yes") == "yes";
+        }
+        self.get("dual-channel-replication-enabled").is_some_and(|value| value == "yes")
+    }
+
     /// Returns `replica-full-sync-buffer-limit`, where 0 stands for the hard output limit.
     pub(crate) fn full_sync_buffer_limit(&self) -> u64 {
         self.newer_directive_number("replica-full-sync-buffer-limit").unsigned_abs()

@@ -398,6 +398,26 @@ impl Config {
         self.maxmemory != 0 && self.untyped_text("maxmemory-policy", "noeviction") != "noeviction"
     }
 
+    /// Returns true if a background thread frees the data that FLUSHALL deletes by default.
+    pub(crate) fn has_lazy_user_flush(&self) -> bool {
+        self.untyped_text("lazyfree-lazy-user-flush", "no") == "yes"
+    }
+
+    /// Returns true if a background thread frees a replica's old data in a full resync.
+    pub(crate) fn has_lazy_replica_flush(&self) -> bool {
+        self.untyped_text("replica-lazy-flush", "no") == "yes"
+    }
+
+    /// Returns true if a full resync has to wait for the flush of the old data before it loads.
+    pub(crate) fn flushes_before_load(&self) -> bool {
+        !self.has_lazy_replica_flush() && !self.swaps_datasets()
+    }
+
+    /// Returns true if a replica keeps its old data until it has loaded the new data.
+    pub(crate) fn swaps_datasets(&self) -> bool {
+        self.repl_diskless_load == DisklessLoad::SwapDb
+    }
+
     /// Returns the good replicas without which a master refuses writes. A lag of 0 turns the check off.
     #[must_use]
     pub fn required_replicas(&self) -> u32 {

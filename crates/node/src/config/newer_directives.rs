@@ -8,7 +8,7 @@ use crate::config::support::Support::{self, Irrelevant, Modelled};
 use crate::config::support::{
     ANNOUNCEMENTS, AOF_TAIL, BUFFERS, BUS_PORT, BUS_PROTECTION, CLIENT_EVICTION, COLLATION,
     CONFIG_SAVES, EXPIRY, HEARTBEATS, LOADING, LOG_LIMITS, LUA_API, MIGRATION_LIMITS,
-    REDIS_COMPATIBILITY, REPLICA_ERRORS, SYNC_CHANNELS, TCP_OPTIONS,
+    REDIS_COMPATIBILITY, REPLICA_ERRORS, TCP_OPTIONS,
 };
 use sim_core::{Release, Since};
 
@@ -259,7 +259,7 @@ const LISTED: &[NewerDirective] = newer_directive! {
         "commandlog-slow-execution-max-len" = "128" => Modelled,
     }
     Since::valkey(8, 0) => {
-        "dual-channel-replication-enabled" = "no" => SYNC_CHANNELS,
+        "dual-channel-replication-enabled" = "no" => Modelled,
         "extended-redis-compatibility" = "no" => REDIS_COMPATIBILITY,
     }
     Since::valkey(8, 1) => {
@@ -315,7 +315,7 @@ const HIDDEN: &[NewerDirective] = newer_directive! {
         "lazyexpire-nested-arbitrary-keys" = "yes" => EXPIRY,
     }
     Since::redis(8, 0) => {
-        "repl-rdb-channel" = "yes" => SYNC_CHANNELS,
+        "repl-rdb-channel" = "yes" => Modelled,
     }
     Since::redis(8, 4) => {
         "cluster-slot-migration-max-archived-tasks" = "32" => LOG_LIMITS,

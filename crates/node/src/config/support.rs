@@ -45,8 +45,6 @@ pub(super) const ANNOUNCEMENTS: Support =
     Ignored("nodes do not announce this value to clients or peers");
 pub(super) const HEARTBEATS: Support = Ignored("heartbeats have the default interval and contents");
 pub(super) const CONFIG_SAVES: Support = Ignored("nodes.conf is always saved synchronously");
-pub(super) const SYNC_CHANNELS: Support =
-    Ignored("a full resync always uses the default number of connections");
 pub(super) const REPLICA_ERRORS: Support =
     Ignored("a replica always ignores a replicated command that fails");
 pub(super) const LOADING: Support = Ignored("a server always loads its own file");

@@ -240,6 +240,8 @@ pub enum DataTask {
     Save,
     /// The save before a shutdown.
     FinalSave,
+    /// A flush that blocks the process.
+    Flush,
     StartupLoad,
     /// A full resync on the replica, from the master's fork to the end of the load.
     Resync,

@@ -1,25 +1,14 @@
-//! Gives a running server the data and the load that it is assumed to have had all along. None of this
-//! takes time.
+//! Gives a running server the data and the load that it is assumed to have had all along, and keeps
+//! that data with its slots. None of this takes time.
 
 use std::sync::Arc;
 
 use crate::Node;
 use crate::effect::Ctx;
+use crate::replication::background_writes::WriteLoad;
+use crate::wire::replication::StreamCommand;
+use sim_core::{Slot, SlotSet};
 use sim_store::keys::{Ballast, Dump, Keyspace};
-
-/// The rate at which a master replicates writes that are not simulated.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct WriteRate {
-    pub bytes_per_second: u64,
-    /// True if the rate is a guess. It then overflows no output buffer, because whether it does
-    /// depends on its exact value.
-    pub is_assumed: bool,
-}
-
-impl WriteRate {
-    /// The rate for a dataset whose size alone is known.
-    pub const ASSUMED: WriteRate = WriteRate { bytes_per_second: 100 << 10, is_assumed: true };
-}
 
 impl Node {
     /// Replaces the keys of a server that has just started.
@@ -41,7 +30,7 @@ impl Node {
 
     /// Sets the write rate, and the size of the dataset in memory and in the files. A master without
     /// slots has no dataset.
-    pub fn set_data(&mut self, ballast: Ballast, writes: WriteRate) {
+    pub fn set_data(&mut self, ballast: Ballast, writes: WriteLoad) {
         self.process.host.writes = writes;
         let is_spare =
             self.cluster().is_some_and(|bus| bus.is_master() && !bus.owns_slots(bus.myself));
@@ -49,15 +38,44 @@ impl Node {
             return;
         }
 
-        self.keys.ballast = ballast;
+        let slots = self.shard_slots();
+        self.keys.spread_ballast(ballast, &slots);
         let storage = &mut self.server.storage;
         if let Some(file) = &mut storage.rdb_file {
             let mut keys = file.keys.clone();
-            keys.ballast = ballast;
+            keys.spread_ballast(ballast, &slots);
             *file = Arc::new(Dump::new(keys));
         }
         if let Some(file) = &mut storage.closed_aof {
-            file.keys.ballast = ballast;
+            file.keys.spread_ballast(ballast, &slots);
+        }
+    }
+
+    /// Returns the slots of this node or of its master.
+    pub(crate) fn shard_slots(&self) -> SlotSet {
+        let bus = &self.bus;
+        let master = bus.master_of(bus.myself).unwrap_or(bus.myself);
+        SlotSet::clone(&bus.table.peer(master).slots)
+    }
+
+    /// Returns true if a slot's share of the ballast is listed as a key. It is while the slot has to
+    /// be emptied: during a migration, or if another master owns the slot.
+    pub(crate) fn lists_share(&self, slot: Slot) -> bool {
+        let bus = &self.bus;
+        if !self.keys.has_share(slot) || self.keys.selected() != 0 || !bus.is_master() {
+            return false;
+        }
+        bus.slots.owner(slot) != Some(bus.myself) || bus.slots.migrating.contains_key(&slot)
+    }
+
+    /// Deletes a slot's share of the ballast, here and on the replicas.
+    pub(crate) fn remove_share(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
+        if !self.keys.remove_share(slot) {
+            return;
+        }
+        self.server.storage.dirty += 1;
+        if self.replication.has_stream() {
+            self.feed(ctx, StreamCommand::RemoveShare(slot));
         }
     }
 }

@@ -10,7 +10,6 @@
 use std::sync::Arc;
 
 use crate::Node;
-use crate::config::DisklessLoad;
 use crate::effect::key_log::DropCause;
 use crate::effect::notice::{DataTask, TaskStage};
 use crate::effect::{Ctx, Effect, KnownDifference, LinkEnd, LinkId, LinkLoss};
@@ -23,6 +22,8 @@ use sim_store::keys::{
 };
 
 const SERVES_DURING_SWAP: Since = Since::redis(7, 0);
+/// A flush that is part of a load handles events this often.
+const FLUSH_STEP: Span = Span::millis(100);
 const FORGETS_STREAM_DATABASE: Since = Since::valkey(9, 1);
 
 const LOGS_LOADED_KEYS: Since = Since::redis(7, 0).and_redis_6_2(6);
@@ -43,6 +44,8 @@ pub(crate) struct Loading {
     has_eof_mark: bool,
     /// The keys that this load replaces.
     previous_keys: Keyspace,
+    /// The time for which those keys are still being flushed.
+    flush_time: Span,
     started: Wall,
     /// The Unix time, in seconds, of the last keepalive newline sent to the master.
     last_keepalive: i64,
@@ -200,12 +203,11 @@ impl Node {
             None => LoadSource::File,
         };
         self.log_rdb_metadata(ctx, &dump.keys);
-        self.report_resync(ctx, TaskStage::Loading { is_streamed: arrived.is_some() });
         self.begin_loading(ctx, dump, source, LoadPurpose::FullResync { link, position });
 
         // Clients only notice a load that takes more than one step.
         if self.is_loading()
-            && self.config.repl_diskless_load == DisklessLoad::SwapDb
+            && self.config.swaps_datasets()
             && SERVES_DURING_SWAP.is_in(self.config.version.release())
         {
             ctx.out.known_differences.note(KnownDifference::ReadsDuringLoad);
@@ -229,6 +231,7 @@ impl Node {
         }
 
         self.touch_watched_keys();
+        let flush_time = self.flush_time_in_load();
         let mut previous_keys = std::mem::take(&mut self.keys);
         if let Some(interrupted) = self.loading.take() {
             // The partially loaded keys of an interrupted load are discarded.
@@ -243,6 +246,7 @@ impl Node {
             purpose,
             has_eof_mark: self.replication.upstream.has_eof_mark(),
             previous_keys,
+            flush_time,
             started: ctx.now,
             last_keepalive: 0,
             deferred_events: Vec::new(),
@@ -253,6 +257,13 @@ impl Node {
     /// Loads the next part of the dataset, or waits for it to arrive.
     fn load_next_part(&mut self, ctx: &mut Ctx<'_>) {
         let Some(loading) = &mut self.loading else { return };
+
+        if loading.flush_time > Span::ZERO {
+            let step = loading.flush_time.min(FLUSH_STEP);
+            loading.flush_time = Span(loading.flush_time.0 - step.0);
+            ctx.out.effects.push(Effect::BlockOnLoad(step));
+            return;
+        }
 
         // A diskless load that has used up the received parts blocks on the socket.
         if let LoadSource::Connection { arrived, is_lost, reading } = &mut loading.source
@@ -403,10 +414,19 @@ impl Node {
             LoadPurpose::Startup => {
                 let elapsed_micros = (ctx.now + last_part_time).micros_since(loading.started);
                 let load_time = loading.dump.ballast.load_time();
+                if self.keys.has_unspread_ballast() {
+                    let slots = self.shard_slots();
+                    self.keys.spread_ballast(self.keys.ballast, &slots);
+                }
                 report_task(ctx, DataTask::StartupLoad, TaskStage::Finished, load_time);
                 self.finish_startup_load(ctx, &loading.dump, elapsed_micros);
             }
             LoadPurpose::FullResync { link, position } => {
+                // Since Redis 7.0, `swapdb` always frees the old data in the background.
+                let release = self.config.version.release();
+                if self.config.swaps_datasets() && !SERVES_DURING_SWAP.is_in(release) {
+                    self.block_for_resync_flush(ctx, loading.previous_keys.ballast);
+                }
                 self.report_resync(ctx, TaskStage::Finished);
                 ctx.out.key_log.record_replacement(DropCause::FullResync, || loading.previous_keys);
                 let has_same_master = self.replication.upstream.link() == Some(link);
@@ -450,7 +470,7 @@ impl Node {
 
         // Discard the partially loaded keys. Only `swapdb` brings the previous ones back.
         self.empty_databases();
-        if self.config.repl_diskless_load == DisklessLoad::SwapDb {
+        if self.config.swaps_datasets() {
             self.keys = loading.previous_keys;
         } else {
             ctx.out.key_log.record_replacement(DropCause::FailedResync, || loading.previous_keys);

@@ -7,6 +7,7 @@ pub(crate) mod append_only;
 pub(crate) mod child;
 pub(crate) mod existing_data;
 mod files;
+mod flush;
 pub(crate) mod loading;
 mod slow_disk;
 pub(crate) mod storage;

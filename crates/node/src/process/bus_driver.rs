@@ -126,7 +126,7 @@ impl Node {
         }
 
         for slot in slots.iter() {
-            if self.keys.total_in_slot(slot) > 0 {
+            if self.keys.has_data_in(slot) {
                 self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
                 if self.deletion_fails_assertion() {
                     let location = PAUSE_ASSERTION_LINE.get(self.config.version.release());
@@ -169,7 +169,10 @@ impl Node {
                     self.replication.down_since = self.unix_now();
                 }
             }
-            Decision::FlushKeys => self.drop_dataset(ctx, DropCause::Reset),
+            Decision::FlushKeys => {
+                self.block_for_reset(ctx);
+                self.drop_dataset(ctx, DropCause::Reset);
+            }
             Decision::FlushRdbFile => self.flush_file(ctx),
             Decision::ReleaseSlots { slots, keeps_keys } => {
                 if keeps_keys {

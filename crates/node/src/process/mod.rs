@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use crate::bus::FormedCluster;
 use crate::config::Config;
-use crate::persistence::existing_data::WriteRate;
 use crate::process::idle_cron::IdleCron;
+use crate::replication::background_writes::WriteLoad;
 use sim_core::text::FileText;
 use sim_core::{Millis, NodeId, RngPurpose, RngStream, Seed, Span};
 use sim_store::keys::Keyspace;
@@ -72,7 +72,7 @@ pub struct HostProperties {
     /// True if `vm.overcommit_memory` is 0, which makes Redis log a warning.
     pub overcommit_warning: bool,
     /// The writes that the server receives while it is a master with slots.
-    pub writes: WriteRate,
+    pub writes: WriteLoad,
 }
 
 impl Default for HostProperties {
@@ -82,7 +82,7 @@ impl Default for HostProperties {
             somaxconn: 4_096,
             first_pid: 2_000,
             overcommit_warning: true,
-            writes: WriteRate::default(),
+            writes: WriteLoad::default(),
         }
     }
 }

@@ -49,7 +49,7 @@ impl ReceivedCommand {
             StreamCommand::Ping => Some(command::expect_command("ping")),
             StreamCommand::Select => Some(command::expect_command("select")),
             StreamCommand::GetAck => Some(command::expect_command("replconf")),
-            StreamCommand::Background(_) => None,
+            StreamCommand::Background(_) | StreamCommand::RemoveShare(_) => None,
             StreamCommand::Write(write) => command::spec_of(write.args()),
         };
         ReceivedCommand { command, spec, is_in_offset: false, is_rejected: false }
@@ -237,6 +237,7 @@ impl Node {
             StreamCommand::Write(write) => {
                 self.execute_replicated_write(ctx, link, received.spec, write, in_exec)
             }
+            StreamCommand::RemoveShare(slot) => self.remove_share(ctx, *slot),
             StreamCommand::Ping | StreamCommand::Select | StreamCommand::Background(_) => {}
         }
 

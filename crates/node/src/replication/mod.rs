@@ -17,7 +17,7 @@
 //! [`history`].
 
 mod apply;
-mod background_writes;
+pub(crate) mod background_writes;
 mod backlog;
 mod client_list;
 mod cron;
@@ -230,7 +230,7 @@ impl Replication {
     }
 
     /// Returns true if this node is a master that maintains a replication stream.
-    fn has_stream(&self) -> bool {
+    pub(crate) fn has_stream(&self) -> bool {
         self.master.is_none() && self.history.backlog.is_some()
     }
 

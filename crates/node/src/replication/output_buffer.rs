@@ -26,6 +26,8 @@ pub(crate) struct OutputBuffer {
     read_time: i64,
     /// The offset up to which a replica with an RDB channel buffers the stream itself.
     replica_buffer_end: u64,
+    /// The bytes of assumed writes since `read_offset`, which count towards no limit.
+    pub(super) assumed_bytes: u64,
     /// The Unix time since which the soft limit is exceeded, in seconds.
     over_soft_limit_since: Option<i64>,
 }
@@ -46,6 +48,7 @@ impl OutputBuffer {
         self.read_offset = self.read_offset.max(offset);
         self.read_time = unix_now;
         self.replica_buffer_end = 0;
+        self.assumed_bytes = 0;
     }
 }
 
@@ -77,7 +80,7 @@ impl Replica {
         if is_streaming {
             written = written.saturating_add(SOCKET_BUFFER_BYTES);
         }
-        offset.saturating_sub(written)
+        offset.saturating_sub(output.assumed_bytes).saturating_sub(written)
     }
 }
 
@@ -87,7 +90,7 @@ impl Node {
     pub(super) fn replica_buffer_capacity(&self) -> u64 {
         // A file of one part is sent and loaded before the replica could read anything else.
         let is_long = self.streamed_dump().is_some_and(|dump| dump.part_count() > 1);
-        if !is_long || !self.config.version.release().has_rdb_channel() {
+        if !is_long || !self.config.streams_during_sync() {
             return 0;
         }
         let limits =
@@ -97,10 +100,6 @@ impl Node {
 
     /// Disconnects the replicas whose output buffers exceed their limit.
     pub(crate) fn enforce_output_limits(&mut self, ctx: &mut Ctx<'_>) {
-        if self.process.host.writes.is_assumed {
-            return;
-        }
-
         let mut exceeded = Vec::new();
         for index in 0..self.replication.replicas.len() {
             if let Some(limit) = self.check_output_limit(index) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::config::DisklessLoad;
 use crate::effect::key_log::DropCause;
-use crate::effect::notice::SyncFailure;
+use crate::effect::notice::{SyncFailure, TaskStage};
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::persistence::loading::DeferredLinkEvent;
 use crate::persistence::storage::CLEANING_LOG_LINE;
@@ -118,7 +118,7 @@ impl Node {
         let release = self.config.version.release();
 
         // With `swapdb`, the old dataset and its history stay valid if the load fails.
-        let keeps_dataset = !is_readable && self.config.repl_diskless_load == DisklessLoad::SwapDb;
+        let keeps_dataset = !is_readable && self.config.swaps_datasets();
         // A release that does not keep the history has discarded it at the start of the sync.
         if release.keeps_history_while_syncing() && !keeps_dataset {
             self.discard_cached_master(ctx);
@@ -148,6 +148,11 @@ impl Node {
             LoadLogLine::HeaderCheckPassed => {
                 notice!(self, ctx, "RDB signature and version check passed. Flushing old data");
             }
+        }
+
+        let starts_flush = matches!(line, LoadLogLine::Flushing | LoadLogLine::HeaderCheckPassed);
+        if starts_flush && !self.config.swaps_datasets() {
+            self.block_for_resync_flush(ctx, self.keys.ballast);
         }
     }
 
@@ -182,10 +187,13 @@ impl Node {
         parts_received: Option<usize>,
     ) {
         let format_check = self.check_format(&dump.keys);
+        let is_diskless = parts_received.is_some();
+        if format_check.is_ok() {
+            self.report_resync(ctx, TaskStage::Loading { is_streamed: is_diskless });
+        }
         self.prepare_for_load(ctx, format_check.is_ok());
 
         // A received file replaces this node's RDB file, even if it cannot be loaded.
-        let is_diskless = parts_received.is_some();
         if !is_diskless {
             self.kill_save_before_load(ctx);
             self.block_for_closing_aof(ctx);
@@ -223,8 +231,7 @@ impl Node {
 
         let failed_before_flush =
             error.is_in_header() && CHECKS_HEADER_BEFORE_FLUSH.is_in(self.config.version.release());
-        let keeps_keys =
-            failed_before_flush || self.config.repl_diskless_load == DisklessLoad::SwapDb;
+        let keeps_keys = failed_before_flush || self.config.swaps_datasets();
         if !keeps_keys {
             self.drop_dataset(ctx, DropCause::FailedResync);
         }

@@ -248,6 +248,7 @@ impl Node {
                 node.propagate_in(ctx, Some(slot), args([b"DEL".to_vec(), key]));
             }
         });
+        self.remove_share(ctx, slot);
         self.drop_slot(ctx, slot);
     }
 

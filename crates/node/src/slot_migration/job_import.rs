@@ -58,7 +58,7 @@ impl Node {
             return;
         }
 
-        if slots.iter().any(|slot| self.keys.total_in_slot(slot) > 0) {
+        if slots.iter().any(|slot| self.keys.has_data_in(slot)) {
             let location = EMPTY_SLOT_ASSERTION_LINE.get(self.config.version.release());
             self.crash(ctx, CrashCause::Assertion(EMPTY_SLOT_ASSERTION, location));
             return;

@@ -14,7 +14,7 @@ use crate::slot_migration::refusals::snapshot_commands;
 use crate::wire::migration::{KeyBatch, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
 use sim_core::{Args, Slot, SlotSet, Span, args};
-use sim_store::keys::{Dump, StoredValue, Value, rdb};
+use sim_store::keys::{Dump, SlotShare, StoredValue, Value, rdb};
 
 /// The maximum size of one batch of keys, in bytes. A batch is also limited to `BATCH_TIME`.
 const BATCH_BYTES: u64 = 1 << 20;
@@ -38,7 +38,7 @@ fn next_batch(dump: Arc<Dump>, first: usize, key_delay: Span) -> KeyBatch {
     let total_keys = dump.keys.total_len();
     let total_bytes = dump.file_size();
     if total_keys == 0 {
-        return KeyBatch { dump, first, count: 0, bytes: total_bytes };
+        return KeyBatch { dump, first, count: 0, bytes: total_bytes, shares: Vec::new() };
     }
 
     // All keys are assumed to have the average size. A batch holds at least one key.
@@ -49,7 +49,7 @@ fn next_batch(dump: Arc<Dump>, first: usize, key_delay: Span) -> KeyBatch {
 
     let count = max_keys.min(total_keys - first);
     let bytes = total_bytes * count as u64 / total_keys as u64;
-    KeyBatch { dump, first, count, bytes }
+    KeyBatch { dump, first, count, bytes, shares: Vec::new() }
 }
 
 impl Node {
@@ -57,21 +57,22 @@ impl Node {
     pub(super) fn send_keys(&mut self, ctx: &mut Ctx<'_>, to: LinkId, slots: &SlotSet) -> u32 {
         let dump = Arc::new(Dump::new(self.keys.filter_slots(slots)));
         let (pid, starts_in) = self.fork_for_slots(ctx, Arc::clone(&dump));
-        self.write_keys(ctx, to, dump, 0, self.config.rdb_key_save_delay, starts_in);
+        let delay = self.config.rdb_key_save_delay;
+        let mut batch = next_batch(dump, 0, key_delay(1, delay));
+        batch.shares = slots.iter().filter_map(|slot| self.keys.share_of(slot)).collect();
+        self.write_keys(ctx, to, batch, delay, starts_in);
         pid
     }
 
-    /// Starts writing the next batch of keys.
+    /// Starts writing a batch of keys.
     fn write_keys(
         &mut self,
         ctx: &mut Ctx<'_>,
         to: LinkId,
-        dump: Arc<Dump>,
-        first: usize,
+        batch: KeyBatch,
         delay: i64,
         starts_in: Span,
     ) {
-        let batch = next_batch(dump, first, key_delay(1, delay));
         let duration = starts_in
             + key_delay(batch.count, delay)
             + batch.dump.ballast.time_to_save(batch.bytes);
@@ -104,7 +105,8 @@ impl Node {
         }
 
         if next_key < dump.keys.total_len() {
-            self.write_keys(ctx, to, dump, next_key, delay, Span::ZERO);
+            let batch = next_batch(dump, next_key, key_delay(1, delay));
+            self.write_keys(ctx, to, batch, delay, Span::ZERO);
         } else {
             self.send_slot_signal(ctx, to, SlotSignal::SnapshotEof);
             self.release_slots_child(ctx);
@@ -130,6 +132,15 @@ impl Node {
 
     /// Imports the keys in a received batch.
     pub(super) fn import_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId, batch: &KeyBatch) {
+        for share in &batch.shares {
+            let name = SlotShare::key_name(share.slot);
+            let words = args([b"RESTORE".as_slice(), name.as_bytes(), b"0", &share.payload()]);
+            self.apply_migrated(ctx, link, &Write::new(words, Some(share.slot)));
+            if !self.slot_migration.has_link(link) {
+                return;
+            }
+        }
+
         for (database, key, entry) in batch.dump.keys.entries_from(batch.first).take(batch.count) {
             let is_authorised =
                 self.authorise_import(ctx, link, || snapshot_commands(database, key, entry));

@@ -92,7 +92,7 @@ impl Node {
 
     fn needs_trim(&self, slot: Slot) -> bool {
         self.bus.slots.owner(slot) != Some(self.bus.myself)
-            && self.keys.count_in_slot(slot) > 0
+            && (self.keys.count_in_slot(slot) > 0 || self.keys.has_share(slot))
             && !self.slot_migration.is_trimming(slot)
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::wire::replication::{Write, command_bytes, digits, line_bytes};
 use sim_core::{NodeId, NodeIx, ParseNodeIdError, RngStream, SlotSet};
-use sim_store::keys::Dump;
+use sim_store::keys::{Dump, SlotShare};
 
 /// The ID of a migration, which is 40 hex digits and the same on both sides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,6 +86,8 @@ pub struct KeyBatch {
     pub(crate) count: usize,
     /// The length of the batch on the wire, in bytes.
     pub(crate) bytes: u64,
+    /// The slots' shares of the ballast. Only the first batch has them.
+    pub(crate) shares: Vec<SlotShare>,
 }
 
 /// A `CLUSTER SYNCSLOTS` subcommand that takes no arguments.

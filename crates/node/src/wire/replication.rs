@@ -78,6 +78,8 @@ pub enum StreamCommand {
     Write(Write),
     /// This many bytes of writes that change none of the simulated keys.
     Background(u64),
+    /// The deletion of a slot's share of the ballast.
+    RemoveShare(Slot),
 }
 
 /// A propagated write command, with its encoded length and slot cached.
@@ -243,6 +245,8 @@ impl StreamCommand {
             StreamCommand::GetAck => 37,
             StreamCommand::Write(write) => write.wire_bytes,
             StreamCommand::Background(bytes) => *bytes,
+            // This is a DEL of the share's name.
+            StreamCommand::RemoveShare(_) => 36,
         }
     }
 }

@@ -11,6 +11,7 @@ use sim_engine::{
     Counter, Fault, FaultError, FaultPattern, Invariant, MessageFilter, NetworkBaseline, NodeNo,
     ProcessStatus, Transport, WorkloadSummary,
 };
+use sim_node::WriteLoad;
 use sim_node::config_file::ConfigEdit;
 use sim_scenario::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep, ShardData};
@@ -196,7 +197,7 @@ pub trait Backend<'p> {
     }
     /// Changes the size and the write rate of a node's data. Backends that cannot do so refuse the
     /// `loading` option before the run.
-    fn set_data(&mut self, _node: NodeNo, _data: ShardData) {}
+    fn set_data(&mut self, _node: NodeNo, _data: ShardData, _writes: WriteLoad) {}
     /// Returns a stopped node's nodes.conf. Backends that cannot edit this file refuse the pod
     /// options that need it before the run.
     fn read_nodes_conf(&self, _node: NodeNo) -> Option<String> {

@@ -18,6 +18,7 @@ use sim_engine::{
     CliId, Fault, FaultError, FaultPattern, Interception, Invariant, MessageFilter, NodeNo,
     ProcessStatus, Transport, WorkloadSummary,
 };
+use sim_node::WriteLoad;
 use sim_node::config_file::ConfigEdit;
 use sim_scenario::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep, ShardData};
@@ -251,8 +252,8 @@ impl<'a> Backend<'a> for Runner<'a> {
         self.simulation.is_stopping(node)
     }
 
-    fn set_data(&mut self, node: NodeNo, data: ShardData) {
-        self.simulation.world.set_data(node, data.ballast, data.write_rate());
+    fn set_data(&mut self, node: NodeNo, data: ShardData, writes: WriteLoad) {
+        self.simulation.world.set_data(node, data.ballast, writes);
     }
 
     fn read_nodes_conf(&self, node: NodeNo) -> Option<String> {

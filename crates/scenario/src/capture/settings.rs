@@ -6,12 +6,13 @@ use std::net::SocketAddr;
 use crate::capture::config_get::{conf_line, support};
 use crate::capture::formats::{ChartSettings, ParsedSettings, SettingsNotes};
 use crate::capture::{Capture, NamedText};
-use crate::file::{SPEED_MAX, SPEED_MIN, ScenarioFile};
+use crate::file::ScenarioFile;
 use crate::listing::tls::ServerPorts;
 use crate::listing::{ListedCluster, ListedNode, Origin, queried_node};
 use crate::units::plural;
 use sim_core::{SharedSort, Version};
 use sim_node::config::Support;
+use sim_store::keys::Ballast;
 
 /// Directives that describe one node rather than the cluster.
 pub(crate) const PER_NODE_DIRECTIVES: [&str; 5] = [
@@ -72,7 +73,10 @@ impl Capture {
     #[must_use]
     pub fn settings(&self, cluster: &ListedCluster) -> CapturedSettings {
         let mut settings = CapturedSettings {
-            load_speed: self.loads.speed().map(|speed| speed.clamp(SPEED_MIN, SPEED_MAX)),
+            load_speed: self
+                .loads
+                .speed()
+                .map(|speed| speed.clamp(Ballast::SPEED_MIN, Ballast::SPEED_MAX)),
             ..CapturedSettings::default()
         };
         if let Some(stated) = &self.stated {

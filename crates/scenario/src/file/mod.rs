@@ -110,9 +110,6 @@ fn date<S: Serializer>(date: &Option<Located<String>>, to: S) -> Result<S::Ok, S
     }
 }
 
-/// The range of the speeds in a [`DataTable`], in bytes per second.
-pub(crate) const SPEED_MIN: u64 = 100 << 10;
-pub(crate) const SPEED_MAX: u64 = 100 << 30;
 pub(crate) const WRITE_COMMANDS_MAX: u64 = 100_000_000;
 
 /// The size and the write rate of a shard. The simulator spends their time, but holds no such data.

@@ -1,6 +1,6 @@
 //! Derives the size, the write rate and the save speed of each shard from INFO.
 
-use crate::file::{SPEED_MAX, SPEED_MIN, WRITE_COMMANDS_MAX};
+use crate::file::WRITE_COMMANDS_MAX;
 use crate::listing::{ListedCluster, ListedNode, NodeInfo};
 use sim_store::keys::Ballast;
 
@@ -101,11 +101,19 @@ impl ListedCluster {
 
 fn size(info: &NodeInfo) -> Option<u64> {
     let bytes = info.data_memory?.min(Ballast::BYTES_MAX);
-    Some(if bytes < SIZE_MIN { 0 } else { rounded(bytes) })
+    if bytes < SIZE_MIN {
+        return Some(0);
+    }
+
+    // Rounding must not decide whether the master has room for writes.
+    let size = rounded(bytes);
+    let limit = info.memory_limit.filter(|_| info.may_evict != Some(true));
+    let crosses_limit = limit.is_some_and(|limit| (size >= limit) != (bytes >= limit));
+    Some(if crosses_limit { bytes } else { size })
 }
 
 fn write_rate(info: &NodeInfo) -> Option<u64> {
-    Some(rounded(info.stream_rate?.min(SPEED_MAX)))
+    Some(rounded(info.stream_rate?.min(Ballast::SPEED_MAX)))
 }
 
 fn changes_per_second(info: &NodeInfo) -> Option<u64> {
@@ -123,7 +131,7 @@ fn replicated_commands(info: &NodeInfo) -> Option<u64> {
 fn save_speed(info: &NodeInfo) -> Option<u64> {
     let seconds = info.last_save_seconds.filter(|&seconds| seconds >= SAVE_SECONDS_MIN)?;
     let bytes = info.data_memory.filter(|&bytes| bytes >= SIZE_MIN)?;
-    Some(rounded((bytes / seconds).clamp(SPEED_MIN, SPEED_MAX)))
+    Some(rounded((bytes / seconds).clamp(Ballast::SPEED_MIN, Ballast::SPEED_MAX)))
 }
 
 /// Rounds to the largest unit that leaves two digits, so that similar shards get equal figures.

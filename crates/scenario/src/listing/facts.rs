@@ -77,6 +77,8 @@ pub struct NodeInfo {
     pub commands_per_second: Option<u64>,
     /// `maxmemory`, which is 0 if there is no limit.
     pub memory_limit: Option<u64>,
+    /// Whether `maxmemory_policy` is anything but `noeviction`.
+    pub may_evict: Option<bool>,
     pub uptime_seconds: Option<u64>,
     /// The bytes per second by which the shard's replication stream grows.
     pub stream_rate: Option<u64>,

@@ -1,16 +1,15 @@
 //! Validates `[data]` and the `data` of `[[node]]`, which give each shard a size and a write rate.
 
 use crate::diagnostic::Diagnostic;
-use crate::file::{ByteAmount, DataTable, SPEED_MAX, SPEED_MIN, ScenarioFile, WRITE_COMMANDS_MAX};
-use crate::hash_tag::hash_tag;
+use crate::file::{ByteAmount, DataTable, ScenarioFile, WRITE_COMMANDS_MAX};
 use crate::located::Located;
 use crate::plan::{NodePlan, Plan, ValueReader, header};
 use crate::step::Step;
 use crate::units::{self, InvalidValue};
 use sim_core::{SlotSet, Span};
 use sim_engine::{InitialMaster, NodeNo};
-use sim_node::{ByteSize, WriteRate};
-use sim_store::keys::{Ballast, Keyspace};
+use sim_node::{ByteSize, WriteLoad, WriteRate};
+use sim_store::keys::{Ballast, Keyspace, hash_tag};
 
 /// The default time limit covers this many restarts more than the script has, for the full resyncs
 /// that its commands and partitions cause.
@@ -70,7 +69,7 @@ impl ShardData {
         }
 
         let mut keys = Keyspace::default();
-        keys.ballast = self.ballast;
+        keys.spread_ballast(self.ballast, slots);
         for name in names {
             keys.insert_string(name.as_bytes(), b"1");
         }
@@ -116,15 +115,19 @@ pub(super) fn assign(
 
 /// Parses a table. A missing or invalid value is replaced by that of `base`.
 fn read(table: &DataTable, base: ShardData, reader: &mut ValueReader<'_>) -> ShardData {
-    let speed = |text: &str| in_range(units::bytes_per_second(text)?, SPEED_MIN, SPEED_MAX);
-    let rate = |text: &str| in_range(units::bytes_per_second(text)?, 0, SPEED_MAX).map(Some);
+    let speed = |text: &str| {
+        in_range(units::bytes_per_second(text)?, Ballast::SPEED_MIN, Ballast::SPEED_MAX)
+    };
+    let rate =
+        |text: &str| in_range(units::bytes_per_second(text)?, 0, Ballast::SPEED_MAX).map(Some);
     let text = |key: &Option<Located<ByteAmount>>| key.as_ref().map(Located::text);
 
-    let Ballast { bytes, save_speed, load_speed } = base.ballast;
+    let Ballast { bytes, save_speed, load_speed, is_nominal } = base.ballast;
     let ballast = Ballast {
         bytes: reader.parse_or("a size", text(&table.size).as_ref(), bytes, size),
         save_speed: reader.parse_or("a speed", text(&table.save_speed).as_ref(), save_speed, speed),
         load_speed: reader.parse_or("a speed", text(&table.load_speed).as_ref(), load_speed, speed),
+        is_nominal,
     };
     let writes = reader.parse_or("a rate", text(&table.writes).as_ref(), base.writes, rate);
 
@@ -163,6 +166,24 @@ fn in_range(bytes: u64, min: u64, max: u64) -> Result<u64, InvalidValue> {
 }
 
 impl Plan {
+    /// Returns the writes that the masters receive, if the pod option `loading` is this long. Only a
+    /// formed cluster has shards whose rates can be tied to slots.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn write_load(&self, loading: Option<Span>) -> WriteLoad {
+        let rate_of = |node: &NodePlan| {
+            loading.map_or(node.data, |time| node.data.loading_for(time)).write_rate()
+        };
+        let owners = self.masters.iter().filter(|master| !master.slots.is_empty());
+        let shards = Vec::from_iter(
+            owners.map(|master| (&master.slots, rate_of(&self.nodes[master.node.index()]))),
+        );
+        if shards.is_empty() {
+            return WriteLoad::PerMaster(self.nodes.first().map(rate_of).unwrap_or_default());
+        }
+        WriteLoad::of_shards(&shards)
+    }
+
     /// Returns the longest time that a shard's data adds to a restart, from the shutdown until the
     /// node is a synced replica. It is zero for a scenario without a size.
     #[doc(hidden)]

@@ -73,10 +73,11 @@ impl Dump {
     #[must_use]
     pub fn new(keys: Keyspace) -> Dump {
         let ballast = keys.ballast;
-        let head = EMPTY_BYTES + replication_bytes(&keys) + head_bytes(&keys) + ballast.bytes;
+        let head =
+            EMPTY_BYTES + replication_bytes(&keys) + head_bytes(&keys) + ballast.file_bytes();
         Dump {
             ballast,
-            ballast_parts: (ballast.bytes / ballast.part_bytes()) as usize,
+            ballast_parts: (ballast.file_bytes() / ballast.part_bytes()) as usize,
             key_part_ends: split_into_parts(&keys, head),
             keys,
             open_slots: OpenSlots::default(),
@@ -225,13 +226,18 @@ mod tests {
         let mut keys = at(0);
         keys.insert(b"key", Value::String(b"v".to_vec()));
         let bare = Dump::new(keys.clone());
-        keys.ballast = Ballast { bytes: 2_500_000, save_speed: 10_000_000, load_speed: 20_000_000 };
+        keys.ballast = Ballast {
+            bytes: 2_500_000,
+            save_speed: 10_000_000,
+            load_speed: 20_000_000,
+            is_nominal: false,
+        };
         let dump = Dump::new(keys);
 
-        assert_eq!(dump.file_size(), bare.file_size() + 2_500_000);
+        assert_eq!(dump.file_size(), bare.file_size() + 1_000_000);
         let parts: Vec<_> = (0..dump.part_count()).map(|part| dump.part_size(part)).collect();
-        let full = DumpOffset { bytes: 1_000_000, keys: 0 };
-        assert_eq!(parts, [full, full, DumpOffset { bytes: 500_000 + bare.file_size(), keys: 1 }]);
+        let full = DumpOffset { bytes: 400_000, keys: 0 };
+        assert_eq!(parts, [full, full, DumpOffset { bytes: 200_000 + bare.file_size(), keys: 1 }]);
         assert_eq!(dump.ballast.time_to_save(full.bytes), Span::millis(100));
     }
 

@@ -12,6 +12,7 @@ pub(crate) mod footprint;
 pub(crate) mod geo_polygon;
 pub(crate) mod geohash;
 mod hash;
+mod hash_tag;
 mod hashed_name;
 pub(crate) mod hyperloglog;
 pub(crate) mod keyspace;
@@ -32,7 +33,10 @@ pub use crate::keys::dump::{
 };
 pub use crate::keys::footprint::{ELEMENT_BYTES, Footprint, MemoryUsage};
 pub use crate::keys::hash::{Fields, Hash};
-pub use crate::keys::keyspace::{CLUSTER_HAS_DATABASES, Key, Keyspace, StoredValue, Value};
+pub use crate::keys::hash_tag::hash_tag;
+pub use crate::keys::keyspace::{
+    CLUSTER_HAS_DATABASES, Key, Keyspace, SlotShare, StoredValue, Value,
+};
 pub use crate::keys::library::{FunctionLibrary, Libraries, LibraryFunction};
 pub use crate::keys::list::List;
 pub use crate::keys::position::{ReplicationId, ReplicationPosition};

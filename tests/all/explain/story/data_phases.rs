@@ -146,7 +146,7 @@ fn a_resync_loop_names_the_limit_and_is_folded() {
 
     let syncing = project(&format!("{LARGE}, writes = '100kb'"), LOW_LIMIT, &steps);
     timeline(&syncing)
-        .assert(0, &["The full resync of 7003 took 6"])
+        .assert(0, &["The full resync of 7003 took 7.2 s"])
         .assert_lacks("client-output-buffer-limit");
 }
 

@@ -215,6 +215,11 @@ impl WhatifReport<'_> {
             speed(ballast.load_speed, sources.load_speed, "log"),
         );
 
+        let mut nodes = trial.results().iter().flat_map(|run| &run.nodes);
+        if nodes.any(|node| node.phases.has_flushed) {
+            let time = approx_duration(ballast.flush_time());
+            text += &format!(" Flushing a replica's old data adds {time}.");
+        }
         if has_key_delays(self.prediction) {
             text += " The delays per key add to that.";
         }

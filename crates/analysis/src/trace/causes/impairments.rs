@@ -42,6 +42,8 @@ pub enum NoReplyCause {
     Paused,
     /// The process is blocked by a long save.
     Saving,
+    /// The process is blocked by a long flush.
+    Flushing,
     /// The process loads a large file at startup.
     Loading,
     /// The node runs under another ID.

@@ -144,7 +144,7 @@ impl TraceEvent {
             | EventKind::Fault(_)
             | EventKind::Started(..)
             | EventKind::Crashed(_) => true,
-            ref kind if kind.is_save_start() => true,
+            ref kind if kind.is_blocking_task_start() => true,
             EventKind::Exited(_, exit) => exit != Some(Exit::Fatal),
             EventKind::CommandRejected(..)
             | EventKind::StaleAddresses { .. }

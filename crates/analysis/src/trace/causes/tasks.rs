@@ -32,6 +32,10 @@ impl CauseTracer<'_> {
         match task {
             // The command, if it is known, is the event's `command_event`.
             DataTask::Save => Vec::new(),
+            DataTask::Flush => {
+                let resync = self.trace.tasks.resync(node, self.position);
+                Vec::from_iter(resync.map(|resync| resync.start))
+            }
             DataTask::FinalSave => {
                 let signal = self.facts.last(Fact::Killed(node));
                 Vec::from_iter(signal.filter(|&signal| Some(signal) > self.facts.last(start)))

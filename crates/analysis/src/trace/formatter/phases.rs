@@ -442,6 +442,7 @@ impl NoReplyCause {
             NoReplyCause::Dead => format!("{peer} {is} down"),
             NoReplyCause::Paused => format!("{peer} {is} paused"),
             NoReplyCause::Saving => format!("{peer} {is} blocked by a save"),
+            NoReplyCause::Flushing => format!("{peer} {is} blocked by a flush"),
             NoReplyCause::Loading => {
                 format!("{peer} {is} loading {} data", verb(count, "its", "their"))
             }

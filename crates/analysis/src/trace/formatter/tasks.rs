@@ -30,6 +30,7 @@ impl TaskPeriod {
         match self.task {
             DataTask::Save => format!("{node} is blocked by a save"),
             DataTask::FinalSave => format!("{node} is blocked by its final save"),
+            DataTask::Flush => format!("{node} is blocked by a flush"),
             DataTask::StartupLoad => format!("{node} loads its data from disk"),
             DataTask::Resync => format!("{node} starts a full resync{}", self.source(names)),
         }
@@ -39,6 +40,7 @@ impl TaskPeriod {
         let node = names.name(self.node);
         match self.task {
             DataTask::Save | DataTask::FinalSave => format!("{node} finishes its save"),
+            DataTask::Flush => format!("{node} finishes its flush"),
             DataTask::StartupLoad => format!("{node} finishes loading its data"),
             DataTask::Resync if self.is_complete => {
                 format!("{node} finishes loading the data of its full resync")
@@ -53,6 +55,7 @@ impl TaskPeriod {
         let activity = match self.task {
             DataTask::Save => "blocked by a save".to_owned(),
             DataTask::FinalSave => "blocked by its final save".to_owned(),
+            DataTask::Flush => "blocked by a flush".to_owned(),
             DataTask::StartupLoad => "loading its data".to_owned(),
             DataTask::Resync => format!("in a full resync{}", self.source(names)),
         };
@@ -68,6 +71,7 @@ impl TaskPeriod {
         match self.task {
             DataTask::Save => "is blocked by a save",
             DataTask::FinalSave => "is blocked by its final save",
+            DataTask::Flush => "is blocked by a flush",
             DataTask::StartupLoad => "is loading its data",
             DataTask::Resync if is_loading => "is loading the data of a full resync",
             DataTask::Resync => "is receiving the data of a full resync",
@@ -77,6 +81,7 @@ impl TaskPeriod {
     pub(in crate::trace) fn phase_name(&self) -> &'static str {
         match self.task {
             DataTask::Save | DataTask::FinalSave => "saving",
+            DataTask::Flush => "flushing",
             DataTask::StartupLoad => "loading",
             DataTask::Resync => "syncing",
         }

@@ -481,7 +481,9 @@ fn series_of_notice(node: NodeNo, notice: Notice) -> Vec<SeriesKey> {
         Notice::Task(_, TaskStage::Finished) => {
             vec![SeriesKey::Faults, SeriesKey::StartsAndResumes(node)]
         }
-        Notice::Task(DataTask::Save | DataTask::FinalSave, _) => vec![SeriesKey::Faults],
+        Notice::Task(DataTask::Save | DataTask::FinalSave | DataTask::Flush, _) => {
+            vec![SeriesKey::Faults]
+        }
         Notice::Serving => vec![SeriesKey::Starts(node)],
         Notice::Pfail { peer, .. } => vec![SeriesKey::PfailsOn(peer), SeriesKey::PfailsBy(node)],
         Notice::Fail { peer, .. } => {

@@ -253,9 +253,12 @@ impl TraceCursor<'_> {
         let certain =
             voters.iter().filter(|&&voter| self.definite_no_reply_cause(voter, id).is_some());
         if certain.count() >= flags.quorum() {
-            let cause = self
-                .process_down_cause(id)
-                .filter(|cause| matches!(cause, NoReplyCause::Saving | NoReplyCause::Loading));
+            let cause = self.process_down_cause(id).filter(|cause| {
+                matches!(
+                    cause,
+                    NoReplyCause::Saving | NoReplyCause::Flushing | NoReplyCause::Loading
+                )
+            });
             let mut kind = PhaseKind::NodeTimeout { master, timeout, cause };
             if is_longer {
                 kind = PhaseKind::LongerTimeout { master, voter: decisive, timeout };

@@ -55,6 +55,7 @@ impl TraceCursor<'_> {
         if self.view.node(node).is_responsive() {
             return match self.trace.tasks.silencing(node, self.position()) {
                 Some(period) if period.task == DataTask::StartupLoad => Some(NoReplyCause::Loading),
+                Some(period) if period.task == DataTask::Flush => Some(NoReplyCause::Flushing),
                 Some(_) => Some(NoReplyCause::Saving),
                 None => self.is_asleep(node).then_some(NoReplyCause::Paused),
             };

@@ -132,7 +132,7 @@ impl TimelineAnnotations {
     fn is_action(&self, trace: &Trace<'_>, index: usize) -> bool {
         match trace.events[index].kind {
             EventKind::Input(_) => self.commands.contains(&index),
-            ref kind if kind.is_save_start() => true,
+            ref kind if kind.is_blocking_task_start() => true,
             EventKind::Fault(_)
             | EventKind::Started(..)
             | EventKind::Crashed(_)

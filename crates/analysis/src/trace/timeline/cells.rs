@@ -201,6 +201,7 @@ pub(super) fn cell_labels(content: &RowContent) -> Vec<(NodeNo, CellLabel)> {
         RowContent::TaskStarted(period) => {
             let label = match period.task {
                 DataTask::Save | DataTask::FinalSave => CellLabel::Saves,
+                DataTask::Flush => CellLabel::Flush,
                 DataTask::StartupLoad => CellLabel::Loads,
                 DataTask::Resync => CellLabel::Resyncs,
             };

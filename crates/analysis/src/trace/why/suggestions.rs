@@ -207,6 +207,7 @@ impl Explainer<'_> {
                     NoReplyCause::Dead
                         | NoReplyCause::Paused
                         | NoReplyCause::Saving
+                        | NoReplyCause::Flushing
                         | NoReplyCause::Loading
                         | NoReplyCause::NewId
                 )

@@ -102,8 +102,12 @@ fn current_size(keys: &Keyspace, (database, name): &(u32, Vec<u8>)) -> Option<u6
 }
 
 impl Node {
-    /// Returns the estimated size of all keys, in bytes. This takes linear time.
+    /// Returns the estimated size of the dataset, in bytes. This takes linear time.
     pub(crate) fn dataset_memory(&self) -> u64 {
+        self.key_memory() + self.keys.ballast.bytes
+    }
+
+    fn key_memory(&self) -> u64 {
         let entries = self.keys.databases().flat_map(|(_, keys)| keys.iter_unordered());
         entries.map(|(key, entry)| allocated_bytes(key, entry)).sum()
     }
@@ -130,7 +134,7 @@ impl Node {
     }
 
     /// Measures the modified keys before a command, and returns true if `maxmemory` is exceeded.
-    pub(super) fn update_memory_limit(&mut self) -> bool {
+    pub(crate) fn update_memory_limit(&mut self) -> bool {
         if !self.enforces_maxmemory() {
             self.clients.memory_limit = None;
             return false;
@@ -158,12 +162,15 @@ impl Node {
         if let Some(bytes) = predicted {
             *cache = MeasuredMemory { version, bytes };
         } else if cache.version != version {
-            *cache = MeasuredMemory { version, bytes: self.dataset_memory() };
+            *cache = MeasuredMemory { version, bytes: self.key_memory() };
         }
         self.exceeds_maxmemory(cache.bytes)
     }
 
-    fn exceeds_maxmemory(&self, dataset: u64) -> bool {
+    fn exceeds_maxmemory(&self, key_memory: u64) -> bool {
+        let ballast = self.keys.ballast;
+        let dataset = key_memory + if ballast.is_nominal { 0 } else { ballast.bytes };
+
         // As in Redis, a paused command is postponed rather than rejected.
         BASE_MEMORY_BYTES + dataset > self.config.maxmemory
             && self.clients.effective_pause().is_none()

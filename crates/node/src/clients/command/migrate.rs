@@ -13,7 +13,7 @@ use sim_store::commands::EventClass;
 use sim_store::commands::error::{parse_integer, text};
 use sim_store::commands::key::PROPAGATES_ABSOLUTE_TTL;
 use sim_store::keys::rdb::{self, RestoreError};
-use sim_store::keys::{Footprint, StoredValue, Value};
+use sim_store::keys::{Footprint, SlotShare, StoredValue, Value};
 
 /// Earlier releases ignore a timeout of the connect, and fail at the first write.
 pub const REPORTS_CONNECT_TIMEOUT: Since = Since::redis(7, 4).and_valkey(8, 0);
@@ -71,6 +71,11 @@ fn restore_options(words: &[Vec<u8>]) -> Result<RestoreOptions, CommandError> {
 pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let key = call.arg(1);
     let options = restore_options(&call.args[4..])?;
+    if let Some(share) = SlotShare::parse(key, call.arg(3)) {
+        call.node.keys.add_share(share);
+        call.add_dirty(1);
+        return Ok(Reply::ok());
+    }
     if !options.replace && call.db().exists(key) {
         return Err(CommandError::from_static("BUSYKEY Target key name already exists."));
     }
@@ -214,7 +219,7 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let options = parse_migrate_args(call)?;
     let mut existing_keys = Vec::new();
     for key in options.keys {
-        if call.db().read(key).is_some() {
+        if call.node.keys.share_named(key).is_some() || call.db().read(key).is_some() {
             existing_keys.push(key.clone());
         }
     }
@@ -252,9 +257,13 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Builds the RESTORE command for one key.
 fn restore_command(call: &CommandCall<'_, '_>, key: &[u8], replace: bool) -> Option<Args> {
-    let entry = call.node.keys.get(key)?;
-    let ttl = entry.expires_at.map_or(0, |deadline| (deadline - call.now()).0.max(1));
-    let dump = rdb::dump_with_format(&entry.value, call.node.config.rdb_format());
+    let (ttl, dump) = if let Some(share) = call.node.keys.share_named(key) {
+        (0, share.payload())
+    } else {
+        let entry = call.node.keys.get(key)?;
+        let ttl = entry.expires_at.map_or(0, |deadline| (deadline - call.now()).0.max(1));
+        (ttl, rdb::dump_with_format(&entry.value, call.node.config.rdb_format()))
+    };
     let restore: &[u8] = if call.node.in_cluster_mode() { b"RESTORE-ASKING" } else { b"RESTORE" };
     let mut words = args([restore, key, ttl.to_string().as_bytes(), &dump]);
     if replace {
@@ -338,7 +347,11 @@ fn apply_restore_replies(
     for (key, reply) in migrate.keys.iter().zip(key_replies) {
         if let Some(error) = preamble_error.or(reply.error()) {
             first_error.get_or_insert(error);
-        } else if !migrate.copy {
+        } else if migrate.copy {
+            // The source keeps its copy.
+        } else if let Some(share) = node.keys.share_named(key) {
+            node.remove_share(ctx, share.slot);
+        } else {
             delete_migrated_key(node, ctx, key, migrate.changes_database);
             del_command.push(key.clone());
         }

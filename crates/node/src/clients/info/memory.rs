@@ -34,7 +34,7 @@ fn format_ratio(dividend: u64, divisor: u64) -> String {
 /// Writes the Redis 6.2 fields. The `fields` module adds the fields of later releases.
 pub(super) fn memory(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     let limit = node.config.maxmemory;
-    let used = node.used_memory() + node.keys.ballast.bytes;
+    let used = node.used_memory();
     let peak = used + PEAK_EXCESS;
     let resident = used + RESIDENT_EXCESS;
     let scripts = node.clients.scripts.count();

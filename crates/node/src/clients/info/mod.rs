@@ -165,7 +165,11 @@ fn server(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
         "executable": "/usr/local/bin/redis-server",
         "config_file": "/data/redis.conf",
         "io_threads_active": 0,
-    )
+    )?;
+    if let Some(shutdown) = &node.server.shutdown {
+        lines!(out, "shutdown_in_milliseconds": (shutdown.deadline - ctx.now.millis()).0,)?;
+    }
+    Ok(())
 }
 
 fn clients(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {

@@ -157,8 +157,10 @@ impl dyn Backend<'_> + '_ {
             return;
         }
         self.script_mut().pods.loading = loading;
+        let writes = self.plan().write_load(Some(loading));
         for node in self.plan().roster.all() {
-            self.set_data(node, self.plan().nodes[node.index()].data.loading_for(loading));
+            let data = self.plan().nodes[node.index()].data.loading_for(loading);
+            self.set_data(node, data, writes.clone());
         }
     }
 

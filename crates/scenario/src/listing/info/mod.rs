@@ -260,6 +260,10 @@ impl InfoReply {
                 .number("instantaneous_ops_per_sec")
                 .or(info.commands_per_second),
             memory_limit: self.number("maxmemory").or(info.memory_limit),
+            may_evict: self
+                .get("maxmemory_policy")
+                .map(|policy| policy != "noeviction")
+                .or(info.may_evict),
             uptime_seconds: self.number("uptime_in_seconds").or(info.uptime_seconds),
             stream_rate: self.stream_rate().or(info.stream_rate),
             last_save_seconds: self.last_save_seconds().or(info.last_save_seconds),

@@ -6,7 +6,6 @@
 
 use std::mem::swap;
 
-use crate::keys::ballast::Ballast;
 use crate::keys::keyspace::{Key, Keyspace, StoredValue};
 use sim_core::{Since, Slot, SlotSet};
 
@@ -145,7 +144,7 @@ impl Keyspace {
         // `clear_selected` only does this if database 0 is selected.
         if self.selected() != 0 {
             self.flush_count += 1;
-            self.ballast = Ballast::default();
+            self.clear_ballast();
         }
         deleted += self.clear_selected();
         deleted
@@ -167,6 +166,7 @@ impl Keyspace {
         }
         self.select(selected);
         self.ballast = snapshot.ballast;
+        self.ballast_slots = snapshot.ballast_slots;
     }
 }
 

@@ -4,10 +4,12 @@
 //! changed keys.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::keys::ballast::Ballast;
 use crate::keys::footprint::{Footprint, MemoryUsage};
 use crate::keys::keyspace::{Keyspace, StoredValue};
+use sim_core::SlotSet;
 
 /// The previous value of each changed key, or `None` for a key that did not exist. Nothing is
 /// recorded until the journal is started.
@@ -18,15 +20,31 @@ pub(super) struct Journal {
     touched: bool,
     /// The flush count when the journal was started.
     flush_count: u32,
-    /// The ballast when the journal was started.
+    /// The ballast and its slots when the journal was started.
     ballast: Ballast,
+    ballast_slots: Option<Arc<SlotSet>>,
+    /// True if a slot's share of the ballast has been added or removed.
+    has_moved_ballast: bool,
 }
 
 impl Journal {
     /// Returns an empty journal for another database, which is active if this one is.
     pub(super) fn for_other_database(&self) -> Journal {
         let entries = self.entries.as_ref().map(|_| BTreeMap::new());
-        Journal { entries, touched: false, ..*self }
+        Journal { entries, touched: false, ballast_slots: self.ballast_slots.clone(), ..*self }
+    }
+
+    /// Replaces the ballast that a rollback restores.
+    pub(super) fn set_ballast(&mut self, ballast: Ballast, slots: Option<Arc<SlotSet>>) {
+        self.ballast = ballast;
+        self.ballast_slots = slots;
+    }
+
+    pub(super) fn record_ballast_change(&mut self) {
+        if self.entries.is_some() {
+            self.touched = true;
+            self.has_moved_ballast = true;
+        }
     }
 
     /// Returns true if the journal is active and has no entry for `key` yet.
@@ -56,6 +74,8 @@ impl Keyspace {
             touched: false,
             flush_count: self.flush_count,
             ballast: self.ballast,
+            ballast_slots: self.ballast_slots.clone(),
+            has_moved_ballast: false,
         };
         for (_, database) in &mut self.other_databases.unselected {
             database.journal = self.journal.for_other_database();
@@ -96,6 +116,7 @@ impl Keyspace {
     /// Returns true if the journal has recorded a change in any database.
     pub fn is_changed(&self) -> bool {
         self.journal.entries.as_ref().is_some_and(|entries| !entries.is_empty())
+            || self.journal.has_moved_ballast
             || self.other_databases.unselected.iter().any(|(_, keys)| keys.is_changed())
     }
 
@@ -118,10 +139,10 @@ impl Keyspace {
 
         // Taking the entries disables the journal, so the rollback itself is not recorded.
         let Some(entries) = self.journal.entries.take() else { return self };
-        if self.flush_count != self.journal.flush_count {
-            self.flush_count = self.journal.flush_count;
-            self.ballast = self.journal.ballast;
-        }
+        self.flush_count = self.journal.flush_count;
+        self.ballast = self.journal.ballast;
+        self.ballast_slots = self.journal.ballast_slots.take();
+        self.journal.has_moved_ballast = false;
         for (key, before) in entries {
             self.remove(&key);
             if let Some(entry) = before {

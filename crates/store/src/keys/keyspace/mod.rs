@@ -11,6 +11,7 @@ mod key;
 mod listing;
 mod prefetch;
 mod slot_keys;
+mod slot_share;
 mod slot_table;
 
 use std::collections::BTreeSet;
@@ -32,6 +33,7 @@ use sim_core::{Millis, Release, Slot, SlotSet};
 pub use crate::keys::keyspace::databases::CLUSTER_HAS_DATABASES;
 pub use crate::keys::keyspace::key::Key;
 pub(crate) use crate::keys::keyspace::listing::KeyCursor;
+pub use crate::keys::keyspace::slot_share::SlotShare;
 pub use crate::keys::value::Value;
 
 /// A key's value and expiry time.
@@ -78,6 +80,8 @@ pub struct Keyspace {
     other_databases: OtherDatabases,
     /// The data that has a size but no keys. It counts as part of database 0.
     pub ballast: Ballast,
+    /// The slots over which the ballast is spread.
+    ballast_slots: Option<Arc<SlotSet>>,
     /// The snapshot's save time, in Unix seconds.
     pub saved_at: Option<i64>,
     /// The format of the snapshot, or of the base of the append-only file. An append-only file that
@@ -258,10 +262,11 @@ impl Keyspace {
         keys
     }
 
-    /// Returns a copy that contains only the keys in `slots`.
+    /// Returns a copy that contains only the keys in `slots`, and no ballast.
     #[must_use]
     pub fn filter_slots(&self, slots: &SlotSet) -> Keyspace {
-        let mut copy = Keyspace { ballast: Ballast::default(), ..self.after_aof_replay() };
+        let mut copy = self.after_aof_replay();
+        copy.clear_ballast();
         for slot in self.occupied_slots() {
             if !slots.contains(slot) {
                 copy.delete_slot(slot);
@@ -320,7 +325,7 @@ impl Keyspace {
         // Observers use this counter to detect a flush of database 0.
         if self.selected() == 0 {
             self.flush_count += 1;
-            self.ballast = Ballast::default();
+            self.clear_ballast();
         }
 
         let mut journal = std::mem::take(&mut self.journal);
@@ -333,6 +338,7 @@ impl Keyspace {
             libraries: std::mem::take(&mut self.libraries),
             journal,
             ballast: self.ballast,
+            ballast_slots: self.ballast_slots.take(),
             snapshot_replid: self.snapshot_replid,
             flush_count: self.flush_count,
             ..Keyspace::default()
@@ -423,8 +429,9 @@ impl Keyspace {
         self.table.slot(slot).map_or(0, SlotKeys::len)
     }
 
-    /// Deletes a slot's keys from all databases, and returns how many there were (§5.8.6).
+    /// Deletes a slot's data from all databases, and returns how many keys it had (§5.8.6).
     pub fn delete_slot(&mut self, slot: Slot) -> usize {
+        self.remove_share(slot);
         let mut deleted = 0;
         for (_, database) in &mut self.other_databases.unselected {
             deleted += database.delete_slot(slot);

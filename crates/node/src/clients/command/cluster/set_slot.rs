@@ -111,7 +111,7 @@ fn crash_in_transaction(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
 /// Implements `CLUSTER SETSLOT slot …`.
 pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let SetSlot { slot, action, .. } = check(call)?;
-    let has_keys = call.node.keys.total_in_slot(slot) > 0;
+    let has_keys = call.node.keys.has_data_in(slot);
     call.node.with_bus(call.ctx, |bus, ctx| bus.set_slot(ctx, slot, action, has_keys));
     let version = call.node.bus.rules.version;
     if version.has(Rule::ReplicateSetslot)
@@ -230,7 +230,7 @@ fn new_owner(call: &CommandCall<'_, '_>, slot: Slot) -> Result<PeerIx, CommandEr
     }
 
     let gives_slot_away = to != bus.myself && bus.slots.owner(slot) == Some(bus.myself);
-    if gives_slot_away && call.node.keys.total_in_slot(slot) > 0 {
+    if gives_slot_away && call.node.keys.has_data_in(slot) {
         return Err(CommandError::err(format_args!(
             "Can't assign hashslot {slot} to a different node while I still hold keys for this \
              hash slot."

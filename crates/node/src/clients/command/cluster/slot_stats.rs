@@ -97,9 +97,7 @@ impl SlotOrder {
 
 /// Returns the slots owned by this node or by its master.
 fn shard_slots(call: &CommandCall<'_, '_>) -> Vec<Slot> {
-    let bus = &call.node.bus;
-    let me = bus.master_of(bus.myself).unwrap_or(bus.myself);
-    Slot::all().filter(|&slot| bus.slots.owner(slot) == Some(me)).collect()
+    call.node.shard_slots().iter().collect()
 }
 
 /// Returns the metrics to report. Only `key-count` is available unless `cluster-slot-stats-enabled`

@@ -7,6 +7,7 @@ use sim_core::text::number;
 use sim_core::{Rule, Since, Slot, SlotSet};
 use sim_store::commands::CommandResult;
 use sim_store::commands::cluster_scan;
+use sim_store::keys::SlotShare;
 
 const PARSES_ALL_SLOTS_FIRST: Since = Since::redis(7, 0);
 
@@ -61,6 +62,7 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
     }
     call.node.select_database(selected);
+    call.node.remove_share(call.ctx, slot);
     Ok(Reply::ok())
 }
 
@@ -163,8 +165,11 @@ pub(super) fn key_slot(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `CLUSTER COUNTKEYSINSLOT slot` (§9.13).
 pub(super) fn count_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let slot = slot(call.integer(2)?).ok_or(CommandError::from_static("ERR Invalid slot"))?;
-    let is_hidden = call.node.hides_unowned_slot(slot);
-    Ok(Reply::Int(if is_hidden { 0 } else { call.node.keys.count_in_slot(slot) as i64 }))
+    if call.node.hides_unowned_slot(slot) {
+        return Ok(Reply::Int(0));
+    }
+    let shares = usize::from(call.node.lists_share(slot));
+    Ok(Reply::Int((call.node.keys.count_in_slot(slot) + shares) as i64))
 }
 
 /// Implements `CLUSTER GETKEYSINSLOT slot count` (§9.14).
@@ -175,7 +180,8 @@ pub(super) fn get_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::from_static("ERR Invalid slot or number of keys"));
     };
     let count = if call.node.hides_unowned_slot(slot) { 0 } else { count };
-    let keys = call.node.keys.keys_in_slot(slot).take(count);
+    let share = call.node.lists_share(slot).then(|| SlotShare::key_name(slot).into_bytes());
+    let keys = call.node.keys.keys_in_slot(slot).chain(share.as_deref()).take(count);
     Ok(Reply::Array(keys.map(Reply::bulk).collect()))
 }
 
