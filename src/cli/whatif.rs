@@ -426,7 +426,12 @@ fn warn_about_csv(tried: &[WhatifCaseResult]) {
         }
     }
     for case in tried.iter().filter(|case| stalled_runs(&case.prediction.trial) > 0) {
-        warn(&format!("{}: the replacement of the pods stalls", case.name));
+        let problem = if case.prediction.has_restart_loop() {
+            "a probe keeps stopping a server"
+        } else {
+            "the replacement of the pods stalls"
+        };
+        warn(&format!("{}: {problem}", case.name));
     }
 }
 

@@ -45,6 +45,8 @@ pub enum RngPurpose {
     TestCase = 17,
     /// The order in which a drain evicts the pods of a worker.
     Eviction = 18,
+    /// The timer of a pod's liveness and startup probes.
+    Probe = 19,
 }
 
 /// A SplitMix64 generator with only eight bytes of state. Size matters here because a run can have

@@ -17,6 +17,9 @@ pub struct Finished {
     /// The invariant report, if invariants were checked.
     #[doc(hidden)]
     pub report: Option<Report>,
+    /// The pods that their probes keep stopping at the end.
+    #[doc(hidden)]
+    pub restart_loops: Vec<crate::RestartLoop>,
 }
 
 impl Finished {

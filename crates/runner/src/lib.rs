@@ -40,7 +40,7 @@ pub use crate::open_run::OpenRun;
 pub use crate::options::{LiveLogs, Options, Pacer, Reseed, Sampler, ScriptStatus};
 pub use crate::record::{
     Channel, CliProgress, CliStart, Ending, Job, LogLine, PodChange, PodEvent, Record, RecordEvent,
-    Silence, Sink, SinkHooks, StepDuration, StepProgress, Summary, WorkloadOutcome,
+    RestartLoop, Silence, Sink, SinkHooks, StepDuration, StepProgress, Summary, WorkloadOutcome,
 };
 pub use crate::session::step::{FinishedStep, RunningStep};
 pub use crate::session::{

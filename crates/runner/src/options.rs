@@ -105,6 +105,9 @@ pub trait ScriptStatus {
     /// Returns true if no delayed step or temporary fault is pending.
     fn is_idle(&self) -> bool;
 
+    /// Returns the pods that their probes keep stopping. Their restarts do not count as pending.
+    fn restart_loops(&self) -> Vec<crate::RestartLoop>;
+
     /// Returns the end of the quiet period that `wait until cluster settles` requires after a change
     /// at `since`. By then, every timer that may be running in `world` has expired.
     fn quiet_period_end(&self, world: &World, since: Time) -> Time;

@@ -250,12 +250,24 @@ pub enum PodChange {
     Started,
     /// The kubelet starts a server that has exited, in the same pod.
     Restarted,
+    /// A liveness or startup probe has failed so often that the kubelet stops the server.
+    ProbeFailed,
+    /// A [`RestartLoop`] has begun.
+    Looping,
     Ready,
     /// The pod did not become ready, or waited in vain for others, so `remaining` pods were never
     /// replaced.
     Stalled {
         remaining: usize,
     },
+}
+
+/// A pod whose probe has stopped several servers in a row, none of which was in service.
+#[derive(Debug, Clone)]
+pub struct RestartLoop {
+    pub node: NodeNo,
+    /// A clause that names the probe and the reason for its failure.
+    pub cause: String,
 }
 
 /// The duration of a step.

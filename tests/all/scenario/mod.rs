@@ -19,6 +19,7 @@ mod names;
 mod passwords;
 mod pasted;
 mod phrasings;
+mod probes;
 mod reply_checks;
 mod runbooks;
 pub mod sequences;

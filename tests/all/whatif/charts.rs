@@ -66,7 +66,7 @@ fn bitnami_pods_recover_from_being_deleted_together() {
 #[test]
 fn the_operator_installs_a_hook() {
     let report = report(PODS, "redisCluster:\n  clusterSize: 3\n", "delete pod cache-2");
-    assert_contains(&report, &["a preStop hook starts a failover", "Redis 7.0.15"]);
+    assert_contains(&report, &["a preStop hook waits for a failover", "Redis 7.0.15"]);
     assert!(!report.contains("Give the pods"), "{report}");
 }
 

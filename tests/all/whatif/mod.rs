@@ -10,6 +10,7 @@ mod outage;
 mod partitions;
 mod planned;
 mod pods;
+mod probes;
 mod reasons;
 mod sizes;
 mod state;

@@ -164,12 +164,27 @@ fn covers(incident: &LoggedIncident, topic: &LogTopic, log: &NodeLog, entry: &Lo
         Some(TopicSubject::Writer) => {
             incident.evidence.iter().any(|quote| quote.log == log.name)
                 && incident.node.log.as_ref() == Some(&log.name)
+                && !is_later_shutdown(incident, topic, log, entry)
         }
         Some(TopicSubject::NamedNode) => {
             fact::ids(&entry.text).last().is_some_and(|id| incident.node.id == Some(id))
         }
         None => true,
     }
+}
+
+/// Returns true if `entry` belongs to the shutdown of a process that started after the incident.
+fn is_later_shutdown(
+    incident: &LoggedIncident,
+    topic: &LogTopic,
+    log: &NodeLog,
+    entry: &LogEntry,
+) -> bool {
+    if topic.name != "shutdown" {
+        return false;
+    }
+    let mut starts = log.entries.iter().filter(|other| other.fact == LogFact::Starting);
+    starts.any(|start| (incident.at..entry.at).contains(&start.at))
 }
 
 fn has_ended_in(log: &NodeLog, topic: &LogTopic) -> bool {

@@ -84,7 +84,7 @@ pub(super) fn wait(script: &mut ScriptBuilder) {
     }
 }
 
-/// Returns the number of runs in which a pod was never replaced or never became ready.
+/// Returns the number of runs in which a pod step has stalled, or a pod ends in a restart loop.
 #[must_use]
 pub fn stalled_runs(trial: &Outcomes) -> usize {
     trial.results().iter().filter(|run| run.has_stalled()).count()

@@ -181,6 +181,12 @@ impl Prediction {
         self.trial.results().iter().map(|run| Span::micros(time(run.lost_writes) as u64)).collect()
     }
 
+    /// Returns true if any run ends with a pod that its probe keeps stopping.
+    #[must_use]
+    pub fn has_restart_loop(&self) -> bool {
+        self.trial.results().iter().any(|run| !run.recovery.restart_loops.is_empty())
+    }
+
     /// Returns the nodes that the fault leaves paused, and those that it leaves stopped.
     pub(crate) fn paused_and_stopped(&self) -> (Vec<NodeNo>, Vec<NodeNo>) {
         let absent = self.plan.absent();

@@ -153,6 +153,9 @@ impl WhatifQuestion<'_> {
             self.faults.iter().map(|text| ExtraStep { source_name: FAULT_SOURCE_NAME, text });
         script.parse(&faults.collect::<Vec<_>>());
         reject_node_counts(&script.plan)?;
+        if let Some(remedy) = &mitigation.remedy {
+            remedy.apply_to_probes(&mut script.plan);
+        }
         super::kubelet::supervise_crashes(&mut script.plan);
         super::pods::start_in_background(&mut script);
 

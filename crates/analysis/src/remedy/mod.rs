@@ -4,6 +4,7 @@
 //! the test that a candidate has to pass is their own.
 
 mod placement;
+pub mod probes;
 pub mod sizes;
 
 pub use crate::remedy::placement::PlacementChange;
@@ -16,7 +17,8 @@ use sim_core::Span;
 use sim_node::ByteSize;
 use sim_scenario::listing::ListedCluster;
 use sim_scenario::plan::Plan;
-use sim_scenario::{Directive, Located, ScenarioFile, edit_members};
+use sim_scenario::step::{ProbeKind, Step};
+use sim_scenario::{Directive, Located, PodsValue, ScenarioFile, edit_members};
 
 /// Shorter node timeouts are not proposed, because ordinary stalls would then cause failovers.
 const TIMEOUT_MIN: Span = Span::millis(500);
@@ -40,6 +42,10 @@ pub enum Change {
     ReplicaBufferLimit(u64),
     /// `repl-backlog-size`, in bytes. It is no candidate, because only a run shows the size.
     BacklogSize(u64),
+    /// A replica frees its old data in the background before it loads an RDB.
+    LazyFlush,
+    /// The `failureThreshold` of a probe of all pods.
+    ProbeFailures(ProbeKind, u32),
     NodeTimeout(Span),
     AppendOnly {
         fsync_always: bool,
@@ -66,6 +72,11 @@ impl Change {
                 setting("client-output-buffer-limit", &format!("replica {} 0 0", ByteSize(*bytes)))
             }
             Change::BacklogSize(bytes) => setting("repl-backlog-size", &ByteSize(*bytes)),
+            Change::LazyFlush => setting("replica-lazy-flush", &"yes"),
+            Change::ProbeFailures(ProbeKind::Startup, count) => setting("startup-failures", &count),
+            Change::ProbeFailures(ProbeKind::Liveness, count) => {
+                setting("liveness-failures", &count)
+            }
             Change::NodeTimeout(timeout) => setting("cluster-node-timeout", &timeout.as_millis()),
             Change::AppendOnly { fsync_always: false } => setting("appendonly", &"yes"),
             Change::AppendOnly { fsync_always: true } => {
@@ -87,6 +98,7 @@ impl Change {
         match self {
             Change::RefreshOnClusterdown
             | Change::Wait(_)
+            | Change::ProbeFailures(..)
             | Change::Placement(_)
             | Change::ReplicasPerMaster(_) => Vec::new(),
             _ => self.settings(),
@@ -109,6 +121,14 @@ impl Change {
             Change::ReplicasPerMaster(count) => {
                 let cluster = file.cluster.get_or_insert_default();
                 cluster.value.replicas_per_master = Some(Located::new(count));
+            }
+            Change::ProbeFailures(..) => {
+                let pods = file.cluster.as_mut().and_then(|cluster| cluster.value.pods.as_mut());
+                if let Some(Located { value: PodsValue::Options(options), .. }) = pods {
+                    for (name, value) in self.settings() {
+                        options.extend([" ", name, " ", &value]);
+                    }
+                }
             }
             _ => {
                 for (name, value) in self.directives() {
@@ -137,6 +157,9 @@ impl Change {
                 limit.soft == 0 && !(1..bytes).contains(&limit.hard)
             }),
             Change::BacklogSize(bytes) => configs.all(|config| config.repl_backlog_size >= bytes),
+            Change::ProbeFailures(kind, count) => {
+                plan.pod_options().all(|options| options.probe(kind).failures >= count)
+            }
             Change::Placement(_) | Change::ReplicasPerMaster(_) => false,
             _ => configs.all(|config| {
                 self.settings().into_iter().all(|(name, value)| config.get(name) == Some(value))
@@ -228,6 +251,21 @@ impl Remedy {
         }
     }
 
+    /// Changes the probes that do not come from a `pods` key: those of Helm values and of pod steps.
+    pub fn apply_to_probes(&self, plan: &mut Plan) {
+        for change in &self.0 {
+            let &Change::ProbeFailures(kind, count) = change else { continue };
+            if let Some(chart) = &mut plan.roster.chart {
+                chart.probe_mut(kind).failures = count;
+            }
+            for planned in &mut plan.steps {
+                if let Step::Pods(pods) = &mut planned.step {
+                    pods.options.probe_mut(kind).failures = count;
+                }
+            }
+        }
+    }
+
     #[must_use]
     pub fn applied_to(&self, file: &ScenarioFile) -> ScenarioFile {
         let has_listing = file.cluster.as_ref().is_some_and(|table| table.value.nodes.is_some());
@@ -258,6 +296,7 @@ fn single_changes(file: &ScenarioFile, plan: &Plan, replicas: u32) -> Vec<Change
     changes.extend([Change::MinReplicasMaxLag, Change::NoReplicaMigration]);
     changes.push(Change::NoValidityLimit);
     changes.extend(sizes::buffer_limit(plan).map(Change::ReplicaBufferLimit));
+    changes.extend(probes::changes(plan));
 
     let timeout = plan.longest_node_timeout();
     let halved = Span::millis(timeout.as_millis() / 2);
@@ -290,6 +329,12 @@ impl fmt::Display for Remedy {
                 Change::Wait(count) => parts.push(format!("`WAIT {count}` after each write")),
                 Change::ReplicasPerMaster(count) => {
                     parts.push(format!("`replicas-per-master = {count}`"));
+                }
+                Change::ProbeFailures(kind, count) => {
+                    parts.push(format!(
+                        "`failureThreshold: {count}` for the {} probe",
+                        kind.keyword()
+                    ));
                 }
                 Change::Placement(change) => placement.push(change.to_string()),
                 _ => {}

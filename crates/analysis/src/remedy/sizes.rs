@@ -3,14 +3,12 @@
 //! These are estimates with a margin. A report only names one after a run with it.
 
 use crate::remedy::{Change, Remedy};
-use sim_core::Span;
 use sim_node::config::Config;
 use sim_scenario::plan::{Plan, ShardData};
-use sim_scenario::step::Step;
 
 /// The factor between a proposed size and the need. It covers the slowest load of a real server,
 /// which takes twice the assumed time.
-const MARGIN: u64 = 2;
+pub(super) const MARGIN: u64 = 2;
 /// The default hard limit.
 const BUFFER_LIMIT_MIN: u64 = 256 << 20;
 
@@ -34,19 +32,18 @@ pub fn may_overflow(data: ShardData, config: &Config) -> bool {
     !data.write_rate().is_assumed && lowest.is_some_and(|lowest| need >= lowest)
 }
 
+/// Returns the data of each node, also with the size that a pod's `loading` option gives it.
+pub(super) fn shards(plan: &Plan) -> impl Iterator<Item = ShardData> {
+    let loading = plan.pod_options().map(|pods| pods.loading).max().unwrap_or_default();
+    plan.nodes.iter().flat_map(move |node| [node.data, node.data.loading_for(loading)])
+}
+
 /// Returns a hard limit that holds the writes during a full resync of any shard, and that is not below
 /// the current one. Returns `None` if no resync takes time, or if the write rate is only assumed.
 #[must_use]
 pub fn buffer_limit(plan: &Plan) -> Option<u64> {
-    let mut loading = Span::ZERO;
-    for planned in &plan.steps {
-        if let Step::Pods(pods) = &planned.step {
-            loading = loading.max(pods.options.loading);
-        }
-    }
-
-    let shards = plan.nodes.iter().flat_map(|node| [node.data, node.data.loading_for(loading)]);
-    let slow = shards.filter(|data| !data.ballast.is_empty() && !data.write_rate().is_assumed);
+    let slow =
+        shards(plan).filter(|data| !data.ballast.is_empty() && !data.write_rate().is_assumed);
     let need = slow.map(writes_during_resync).max()?;
     let current = plan.nodes.iter().map(|node| node.config.replica_output_limit().hard).max()?;
     Some(with_margin(need.max(current / MARGIN)).max(BUFFER_LIMIT_MIN))

@@ -20,7 +20,7 @@ use sim_engine::{
     Site, Subscription, View, World, WorldRecord,
 };
 use sim_node::{Flags, Notice};
-use sim_runner::ScriptStatus;
+use sim_runner::{RestartLoop, ScriptStatus};
 use sim_scenario::plan::Plan;
 
 /// How long a healthy cluster has to stay quiescent.
@@ -44,6 +44,7 @@ pub(super) struct ActivityMonitor {
     pub(super) partitions_clients: bool,
     /// The replicas that have exceeded a limit of their output buffer, until they are counted.
     pub(super) dropped_replicas: Vec<SocketAddr>,
+    pub(super) restart_loops: Vec<RestartLoop>,
     /// Replaying the record of service is costly, so the quiet period is not checked before this time.
     next_check: Time,
 }
@@ -104,6 +105,7 @@ impl ActivityMonitor {
             terminating: Vec::new(),
             partitions_clients: false,
             dropped_replicas: Vec::new(),
+            restart_loops: Vec::new(),
             next_check: Time::ZERO,
         }
     }
@@ -127,7 +129,9 @@ impl ActivityMonitor {
 
     fn judge(&self, plan: &Plan, fault_at: Time, now: Time) -> JudgedService {
         let trace = self.recorder.clone().into_trace(plan, now);
-        JudgedService { recovery: Recovery::of(&trace, fault_at), record: trace.service }
+        let mut recovery = Recovery::of(&trace, fault_at);
+        recovery.note_restart_loops(self.restart_loops.clone());
+        JudgedService { recovery, record: trace.service }
     }
 
     /// Judges a run that has reached the end of its script. A step that never ends, such as the restarts
@@ -135,7 +139,10 @@ impl ActivityMonitor {
     pub(super) fn judge_at_limit(&self, plan: &Plan, fault_at: Time, now: Time) -> JudgedService {
         let mut judged = self.judge(plan, fault_at, now);
         let downtime = since_fault(judged.record.majority_history(), fault_at);
-        if downtime.is_ongoing() || now < last_change(&downtime) + watch_time(plan) {
+        let is_stuck_in_loop =
+            judged.recovery.end == RunEnd::Stuck && !self.restart_loops.is_empty();
+        let is_recent = downtime.is_ongoing() || now < last_change(&downtime) + watch_time(plan);
+        if is_recent && !is_stuck_in_loop {
             judged.recovery.end = RunEnd::OutOfTime;
         }
         judged

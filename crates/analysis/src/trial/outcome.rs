@@ -147,10 +147,22 @@ impl Outcome {
         self.resyncs.iter().filter(|resync| resync.kind.is_full()).count() as u64
     }
 
-    /// Returns true if a pod was never replaced or never became ready.
+    /// Returns true if a pod step has stalled, or a pod ends in a restart loop.
     #[must_use]
     pub fn has_stalled(&self) -> bool {
+        self.has_stalled_step() || !self.recovery.restart_loops.is_empty()
+    }
+
+    /// Returns true if a pod was never replaced or never became ready.
+    #[must_use]
+    pub fn has_stalled_step(&self) -> bool {
         self.pods.iter().any(|pod| matches!(pod.change, PodChange::Stalled { .. }))
+    }
+
+    /// Returns true if a liveness or startup probe has stopped a server.
+    #[must_use]
+    pub fn has_probe_stop(&self) -> bool {
+        self.pods.iter().any(|pod| pod.change == PodChange::ProbeFailed)
     }
 }
 

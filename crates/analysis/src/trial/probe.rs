@@ -181,6 +181,7 @@ impl TrialProbe<'_> {
         }
         self.next_slow_check = now + SLOW_INTERVAL;
 
+        self.activity.borrow_mut().restart_loops = script.restart_loops();
         if !script.is_idle() || self.resyncs.is_busy {
             self.last_pending = now;
         } else {

@@ -4,6 +4,7 @@ use crate::trace::format::DisplayNames;
 use crate::trace::{OutageReason, Overflow, PhaseKind, Trace};
 use sim_core::{SlotSet, Time};
 use sim_engine::{Downtime, LONG_STALL, OutagePeriod, ServiceHistory};
+use sim_runner::RestartLoop;
 
 /// The state in which a run ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -28,6 +29,8 @@ pub struct Recovery {
     pub(super) earlier_reasons: Vec<OutageReason>,
     /// The replicas that will not sync again.
     pub resync_loops: Vec<Overflow>,
+    /// The pods that their probes keep stopping.
+    pub restart_loops: Vec<RestartLoop>,
 }
 
 impl Recovery {
@@ -63,6 +66,24 @@ impl Recovery {
         if self.end == RunEnd::OutOfTime && self.reasons.iter().all(is_final) {
             self.end = RunEnd::Stuck;
         }
+    }
+
+    /// Takes into account that the servers of these pods never finish loading.
+    pub fn note_restart_loops(&mut self, loops: Vec<RestartLoop>) {
+        let is_final = |reason: &OutageReason| {
+            let busy_node = match reason.kind {
+                PhaseKind::BusyMaster { task, .. } | PhaseKind::BusyReplica(task) => {
+                    Some(task.node)
+                }
+                PhaseKind::Obstacle(service) => service.node,
+                _ => None,
+            };
+            reason.is_lasting() || loops.iter().any(|it| Some(it.node) == busy_node)
+        };
+        if self.end == RunEnd::OutOfTime && self.reasons.iter().all(is_final) {
+            self.end = RunEnd::Stuck;
+        }
+        self.restart_loops = loops;
     }
 
     /// Returns the sentences on the reasons, in the order in which they arose.

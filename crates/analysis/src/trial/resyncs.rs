@@ -75,7 +75,7 @@ pub(super) struct ResyncLog<'a> {
     has_slow_data: bool,
     nodes: Vec<NodeProgress>,
     shards: Vec<ShardProgress>,
-    /// Whether a node is saving, loading or syncing, apart from a resync that loops.
+    /// Whether a node is saving, loading or syncing, apart from a resync or a pod that loops.
     pub(super) is_busy: bool,
     next_update: Time,
 }
@@ -214,7 +214,8 @@ impl<'a> ResyncLog<'a> {
                 && progress.drops < DROPS_PER_LOOP
                 && progress.transfers < TRANSFERS_MAX;
             let is_paused = world.status(node) == ProcessStatus::Paused;
-            self.is_busy |= !is_paused && (is_saving || is_starting || is_advancing);
+            let is_looping = activity.restart_loops.iter().any(|it| it.node == node);
+            self.is_busy |= !is_paused && !is_looping && (is_saving || is_starting || is_advancing);
         }
     }
 

@@ -12,7 +12,7 @@ use crate::world::observe::{LONG_STALL, ServiceUpdate};
 use crate::world::{ClientOwner, Program, RecordPayload, World};
 use sim_core::resp3::Frame;
 use sim_core::text::FileText;
-use sim_core::{Endpoint, Span};
+use sim_core::{Endpoint, Span, Time};
 use sim_node::{Effect, Exit, LinkId, Notice, Packet, PeerIx};
 
 /// The delay between opening the listening ports and the first cron tick (§0.1.3).
@@ -403,7 +403,14 @@ impl<P: Program> World<P> {
         }
         if let Some(running) = &mut self.machines[node.index()].running {
             running.busy = busy;
+            running.busy_since = self.now;
         }
+    }
+
+    /// Returns the time at which a node's process last blocked. Each step of a load counts.
+    #[must_use]
+    pub fn busy_since(&self, node: NodeNo) -> Option<Time> {
+        Some(self.machines[node.index()].running.as_ref()?.busy_since)
     }
 
     /// Reports the start of a stall to observers.

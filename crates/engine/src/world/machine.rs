@@ -60,6 +60,8 @@ pub(crate) struct RunningProcess<P> {
     pub(crate) listening: bool,
     pub(crate) paused: bool,
     pub(crate) busy: BusyState,
+    /// The time at which `busy` was last set.
+    pub(crate) busy_since: Time,
     /// Whether observers have been told that the process is busy.
     pub(crate) is_stalled: bool,
     /// The effects to execute once the process is no longer busy.
@@ -200,6 +202,7 @@ impl<P> RunningProcess<P> {
             listening: false,
             paused: false,
             busy: BusyState::Idle,
+            busy_since: Time::ZERO,
             is_stalled: false,
             deferred: Vec::new(),
             inbox: VecDeque::new(),

@@ -273,7 +273,9 @@ impl Campaign {
         };
         self.drop_violations_of_other_version(seed, &plan, &mut trial.result.violations);
         // A replica that loops is counted as harm. Its cause is a setting, and not a bug.
-        if self.measures_impact() && !trial.recovery.resync_loops.is_empty() {
+        let has_loop =
+            !trial.recovery.resync_loops.is_empty() || !trial.recovery.restart_loops.is_empty();
+        if self.measures_impact() && has_loop {
             let violations = &mut trial.result.violations;
             violations.retain(|it| it.id() != LINK_DOWN || self.is_promise_violation(it));
         }

@@ -17,7 +17,7 @@ use crate::trial::replicas::UnsyncedReplica;
 use crate::trial::signature::Signature;
 use crate::trial::{self, ClientImpact, LoggedTrial, PhaseProgress, promise};
 use sim_analysis::placement::Shortage;
-use sim_analysis::trial::RunEnd;
+use sim_analysis::trial::{Recovery, RunEnd};
 use sim_core::{Seed, Time};
 use sim_engine::Downtime;
 use sim_scenario::ScenarioFile;
@@ -258,7 +258,12 @@ impl Campaign {
 }
 
 fn looping_replicas(trial: &LoggedTrial, plan: &Plan) -> impl Iterator<Item = UnsyncedReplica> {
-    trial.recovery.resync_loops.iter().map(|overflow| UnsyncedReplica::of_loop(overflow, plan))
+    let Recovery { resync_loops, restart_loops, .. } = &trial.recovery;
+    let dropped = resync_loops.iter().map(|overflow| UnsyncedReplica::of_loop(overflow, plan));
+    let stopped = restart_loops
+        .iter()
+        .filter_map(|pod| UnsyncedReplica::of_restart_loop(pod, plan, &trial.final_state));
+    dropped.chain(stopped)
 }
 
 /// Returns the weaknesses that remain at the end of a test case, apart from an outage. The fault has

@@ -73,7 +73,9 @@ impl CampaignRun {
         let UnexplainedExample { mut example, file, setup_end } =
             self.campaign.impact_example(kind.name(), seed)?;
         example.reason = match kind {
-            ImpactKind::Endless(_) | ImpactKind::ResyncLoop => example.reason,
+            ImpactKind::Endless(_) | ImpactKind::ResyncLoop | ImpactKind::RestartLoop => {
+                example.reason
+            }
             ImpactKind::LostWrites => loss_cause(&file),
             ImpactKind::LingeringOutage if example.size != ENDLESS => {
                 lingering_outage_cause(&file, setup_end, Span::millis(example.size))

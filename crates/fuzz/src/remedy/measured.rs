@@ -51,6 +51,9 @@ fn may_help(change: &Change, kind: &ImpactKind) -> bool {
     match (change, kind) {
         (Change::NodeTimeout(_) | Change::RefreshOnClusterdown, _) => false,
         (_, ImpactKind::ResyncLoop) => matches!(change, Change::ReplicaBufferLimit(_)),
+        (_, ImpactKind::RestartLoop) => {
+            matches!(change, Change::LazyFlush | Change::ProbeFailures(..))
+        }
         (_, ImpactKind::LostWrites) => change.protects_data(),
         _ => !change.protects_data(),
     }

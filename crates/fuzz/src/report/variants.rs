@@ -194,14 +194,19 @@ impl VariantReport<'_> {
         rows.push(self.row("  never recover", |index| {
             count(endless(index).map_or(0, ImpactCount::endless_cases))
         }));
-        for kind in [ImpactKind::ResyncLoop, ImpactKind::LostWrites, ImpactKind::Outage] {
+        for kind in [
+            ImpactKind::ResyncLoop,
+            ImpactKind::RestartLoop,
+            ImpactKind::LostWrites,
+            ImpactKind::Outage,
+        ] {
             let has_occurred =
                 (0..self.values.len()).any(|index| self.impact(index).cases(&kind) > 0);
-            if has_occurred || kind != ImpactKind::ResyncLoop {
+            if has_occurred || !kind.is_loop() {
                 let label = format!("  {}", impact::label(&kind));
                 rows.push(self.row(&label, |index| count(self.impact(index).cases(&kind))));
             }
-            if has_occurred && kind != ImpactKind::ResyncLoop {
+            if has_occurred && !kind.is_loop() {
                 rows.push(self.row("    median", |index| self.figure(&kind, index, 0)));
                 rows.push(self.row("    worst", |index| self.figure(&kind, index, 1)));
             }

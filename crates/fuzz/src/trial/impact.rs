@@ -25,6 +25,8 @@ pub enum ImpactKind {
     Endless(String),
     /// A master keeps dropping a replica that is syncing. The size is the number of such replicas.
     ResyncLoop,
+    /// A liveness or startup probe keeps stopping a server. The size is the number of such pods.
+    RestartLoop,
     /// The size is the number of acknowledged writes that the workloads have lost.
     LostWrites,
     /// The size is the length of the longest outage, in milliseconds.
@@ -36,17 +38,23 @@ pub enum ImpactKind {
 
 impl ImpactKind {
     /// The kinds that have no parameter.
-    pub(crate) const FIXED: [ImpactKind; 4] = [
+    pub(crate) const FIXED: [ImpactKind; 5] = [
         ImpactKind::ResyncLoop,
+        ImpactKind::RestartLoop,
         ImpactKind::LostWrites,
         ImpactKind::Outage,
         ImpactKind::LingeringOutage,
     ];
 
+    pub(crate) fn is_loop(&self) -> bool {
+        matches!(self, ImpactKind::ResyncLoop | ImpactKind::RestartLoop)
+    }
+
     pub(crate) fn name(&self) -> &'static str {
         match self {
             ImpactKind::Endless(_) => "endless",
             ImpactKind::ResyncLoop => "resync-loop",
+            ImpactKind::RestartLoop => "restart-loop",
             ImpactKind::LostWrites => "lost-writes",
             ImpactKind::Outage => "outage",
             ImpactKind::LingeringOutage => "lingering-outage",
@@ -90,6 +98,7 @@ pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial, setup_end: Time) -> Impa
     let mut impacts = Impacts::from([
         (ImpactKind::LostWrites, trial.result.report.harm().lost_writes),
         (ImpactKind::ResyncLoop, trial.recovery.resync_loops.len() as u64),
+        (ImpactKind::RestartLoop, trial.recovery.restart_loops.len() as u64),
     ]);
     impacts.retain(|_, size| *size > 0);
 

@@ -411,7 +411,8 @@ fn build_logged_trial(
     mut observer: TrialObserver,
     promises: PromiseLog<'_>,
 ) -> LoggedTrial {
-    let (majority_downtime, recovery) = observer.judge(plan, finished.world.now());
+    let (majority_downtime, mut recovery) = observer.judge(plan, finished.world.now());
+    recovery.note_restart_loops(finished.restart_loops);
     let TrialObserver {
         coverage,
         log,

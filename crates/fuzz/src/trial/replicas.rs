@@ -2,12 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::trial::cluster_state::ClusterState;
 use sim_analysis::trace::format::DisplayNames;
 use sim_analysis::trace::{Overflow, describe_sync_failure};
 use sim_engine::{NodeNo, World};
 use sim_node::SyncFailure;
-use sim_runner::WorldView;
 use sim_runner::interpreter::ClusterView;
+use sim_runner::{RestartLoop, WorldView};
 use sim_scenario::plan::Plan;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +29,23 @@ impl UnsyncedReplica {
             reason: Some(resync_loop.describe(&DisplayNames::with_prefix(&plan.roster))),
             has_wrong_credentials: false,
         }
+    }
+
+    /// Returns `None` if no other member of the pod's shard is a master, which makes it an outage.
+    pub(crate) fn of_restart_loop(
+        pod: &RestartLoop,
+        plan: &Plan,
+        state: &ClusterState,
+    ) -> Option<UnsyncedReplica> {
+        let shard = plan.masters.iter().find(|shard| shard.members().any(|it| it == pod.node))?;
+        let mut others = shard.members().filter(|&node| node != pod.node);
+        let master = others.find(|&node| state.node(node).is_some_and(|it| it.owns_slots))?;
+        Some(UnsyncedReplica {
+            replica: pod.node.0,
+            master: master.0,
+            reason: Some(pod.cause.clone()),
+            has_wrong_credentials: false,
+        })
     }
 
     /// Returns the running replicas of running masters that are neither in sync nor about to be.

@@ -60,7 +60,7 @@ pub use crate::interpreter::redirect_loop::RedirectLoop;
 pub use crate::interpreter::supervision::ProcessExit;
 pub use crate::interpreter::terminals::{TerminalHost, Terminals, unread_input_hint};
 pub use crate::interpreter::variables::resolve;
-pub use crate::interpreter::view::{ClusterView, KeyValue, PeerEntry, info_field};
+pub use crate::interpreter::view::{ClusterView, KeyValue, PeerEntry, PingReply, info_field};
 pub use crate::interpreter::waits::WaitGoal;
 pub use crate::interpreter::warnings::PendingWarning;
 pub(crate) use conditions::{
@@ -389,6 +389,7 @@ impl dyn Backend<'_> + '_ {
     pub(crate) fn begin_script(&mut self) {
         let plan = self.plan();
         self.supervise(plan.roster.has_pods.then_some(Supervisor::Kubelet));
+        self.probe_initial_pods();
         if self.reads_listings() {
             self.script_mut().listing_points = cluster_listing::points(plan);
         }

@@ -146,7 +146,15 @@ impl dyn Backend<'_> + '_ {
                 });
                 for_each_node(&[Task::AwaitExit], &exiting)
             }
-            _ => return self.upgrade(step),
+            _ => {
+                let now = self.now();
+                if let Step::Upgrade(nodes, _) = &step.step {
+                    for &node in nodes {
+                        self.supervision().probers.restart(node, now);
+                    }
+                }
+                return self.upgrade(step);
+            }
         };
 
         if tasks.iter().any(|&(task, _)| task == Task::AwaitPorts) {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::halt::RunResult;
 use crate::interpreter::Backend;
+use crate::interpreter::pods::probes::Probers;
 use crate::record::{PodChange, PodEvent, RecordEvent};
 use sim_core::{Span, Time};
 use sim_engine::{Fault, NEVER, NodeNo, ProcessStatus};
@@ -34,6 +35,7 @@ pub(crate) struct Supervision {
     /// The reactions to past exits, with their due times.
     pending: BTreeMap<NodeNo, (Time, Supervisor)>,
     polled_at: Time,
+    pub(crate) probers: Probers,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -75,11 +77,23 @@ impl Supervision {
         self.pending.values().map(|&(due, _)| due).min().unwrap_or(NEVER)
     }
 
-    /// Returns a node that the kubelet is about to restart. A container at the maximum back-off does
-    /// not count, because it may never stay up.
+    pub(super) fn has_pending_reaction(&self, node: NodeNo) -> bool {
+        self.pending.contains_key(&node)
+    }
+
+    /// Returns true if no reaction is pending, apart from the restarts of pods that their probes keep
+    /// stopping.
+    pub(super) fn has_only_restart_loops(&self) -> bool {
+        self.pending.keys().all(|&node| self.probers.is_looping(node))
+    }
+
+    /// Returns a node that the kubelet is about to restart. A container at the maximum back-off or in
+    /// a restart loop does not count, because it may never stay up.
     pub(super) fn awaited_restart(&self) -> Option<NodeNo> {
         let (&node, _) = self.pending.iter().find(|&(node, &(_, supervisor))| {
-            supervisor == Supervisor::Kubelet && !self.containers[node].back_off.is_at_maximum()
+            supervisor == Supervisor::Kubelet
+                && !self.containers[node].back_off.is_at_maximum()
+                && !self.probers.is_looping(*node)
         })?;
         Some(node)
     }
@@ -87,7 +101,13 @@ impl Supervision {
     /// Leaves a node to a step that takes it down, until it is started again.
     pub(super) fn release(&mut self, node: NodeNo) {
         self.pending.remove(&node);
+        self.probers.suspend(node);
         self.set_handling(node, ExitHandling::Ignored);
+    }
+
+    /// Records that the kubelet is stopping a container, which it restarts even after SIGKILL.
+    pub(super) fn expect_kubelet_stop(&mut self, node: NodeNo) {
+        self.set_handling(node, ExitHandling::By(Supervisor::Kubelet));
     }
 
     pub(super) fn is_released(&self, node: NodeNo) -> bool {
@@ -99,6 +119,7 @@ impl Supervision {
     /// Records that a node has a new process.
     pub(super) fn record_start(&mut self, node: NodeNo, now: Time) {
         self.pending.remove(&node);
+        self.probers.restart(node, now);
         self.set_handling(node, ExitHandling::IfSpontaneous);
         let container = self.container(node);
         container.started_at = now;

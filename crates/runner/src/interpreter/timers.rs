@@ -69,10 +69,16 @@ pub(crate) struct TimerQueue {
 
 impl TimerQueue {
     pub(crate) fn is_empty(&self) -> bool {
+        self.has_only_restart_loops() && self.supervision.next_due() == NEVER
+    }
+
+    /// Returns true if nothing is pending, apart from the restarts of pods that their probes keep
+    /// stopping.
+    pub(crate) fn has_only_restart_loops(&self) -> bool {
         self.queue.is_empty()
             && !self.awaits_processes()
             && self.patterns.next_change_time().is_none()
-            && self.supervision.next_due() == NEVER
+            && self.supervision.has_only_restart_loops()
     }
 
     /// Returns the time at which a step next begins, continues or ends, or `NEVER`.
@@ -178,12 +184,13 @@ impl ScriptState {
     /// Returns the time at which the next timer is due.
     #[must_use]
     pub fn next_timer(&self) -> Time {
-        let due = self
-            .timers
-            .next_due()
-            .min(self.always_checks.next_check_time())
-            .min(self.deadline.due());
+        let due = self.next_timer_without_probes().min(self.timers.supervision.probers.next_due());
         if self.timers.cutoff.is_some_and(|cutoff| due >= cutoff) { NEVER } else { due }
+    }
+
+    /// Like `next_timer`, but without the probes of pods, which recur forever.
+    pub(crate) fn next_timer_without_probes(&self) -> Time {
+        self.timers.next_due().min(self.always_checks.next_check_time()).min(self.deadline.due())
     }
 }
 
@@ -313,6 +320,7 @@ impl dyn Backend<'_> + '_ {
         }
         self.kill_overdue_containers()?;
         self.run_due_reactions()?;
+        self.run_due_probes()?;
 
         loop {
             let now = self.now();

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::interpreter::ListingReplies;
-use sim_core::{NodeId, NodeIx, Slot, Span};
+use sim_core::{NodeId, NodeIx, Slot, Span, Time};
 use sim_engine::{NodeNo, Paths, ProcessStatus};
 use sim_node::{Admission, Flags, PauseReason};
 
@@ -30,6 +30,19 @@ pub enum KeyValue {
     Other,
     /// A real server refused the read with this error.
     Unreadable(String),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PingReply {
+    Pong,
+    Loading,
+}
+
+impl PingReply {
+    #[must_use]
+    pub fn of(is_loading: bool) -> PingReply {
+        if is_loading { PingReply::Loading } else { PingReply::Pong }
+    }
 }
 
 /// Read-only access to all nodes at one point in time.
@@ -135,6 +148,11 @@ pub trait ClusterView {
     /// because every MIGRATE blocks it for a round trip.
     fn is_stalled(&self, node: NodeNo) -> bool {
         self.status(node) == ProcessStatus::Blocked && !self.is_migrating(node)
+    }
+    /// Returns the reply that a PING sent at the given time would have received by now. The default
+    /// only knows the present, so callers poll.
+    fn ping_reply(&self, node: NodeNo, _sent_at: Time) -> Option<PingReply> {
+        (self.status(node) == ProcessStatus::Running).then(|| PingReply::of(self.is_loading(node)))
     }
     /// Returns true if the node is not responding, so its state is unknown.
     fn is_unresponsive(&self, _node: NodeNo) -> bool {

@@ -85,7 +85,20 @@ fn is_stable(condition: &Condition) -> bool {
 
 impl Runner<'_> {
     pub(super) fn nothing_is_pending(&self) -> bool {
-        self.script.timers.is_empty() && self.terminals.detached.is_empty()
+        self.script.timers.is_empty() && self.has_only_restart_loops()
+    }
+
+    /// Returns true if nothing is pending, apart from the restarts of pods that their probes keep
+    /// stopping.
+    pub(super) fn has_only_restart_loops(&self) -> bool {
+        self.script.timers.has_only_restart_loops()
+            && self.terminals.detached.is_empty()
+            && !self.awaits_probe()
+    }
+
+    fn awaits_probe(&self) -> bool {
+        let probers = &self.script.timers.supervision.probers;
+        probers.awaited(|node| self.simulation.world.status(node)).is_some()
     }
 
     /// Decides whether the step at `index` may end early.
@@ -152,6 +165,7 @@ impl Runner<'_> {
             self.early_exit.quiescent_since = None;
             // A run that still has work to do can only end early if it has stalled for good.
             if self.script.timers.is_empty()
+                && !self.awaits_probe()
                 && let Some(checker) = &self.checker
             {
                 return self.finish_if_stalled(&mut checker.borrow_mut());

@@ -245,7 +245,14 @@ impl<'a> Runner<'a> {
 
     fn finish(mut self, result: RunResult) -> Finished {
         let (summary, report) = self.conclude(result);
-        Finished { summary, world: self.simulation.world, began: self.started_at, report }
+        let restart_loops = self.script.timers.supervision.probers.restart_loops();
+        Finished {
+            summary,
+            world: self.simulation.world,
+            began: self.started_at,
+            report,
+            restart_loops,
+        }
     }
 
     /// Reports the end of the run, and returns its outcome and the report on its invariants.

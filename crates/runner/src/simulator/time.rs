@@ -4,6 +4,7 @@
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::{ScriptState, quiet_period};
 use crate::options::{LiveLogs, ScriptStatus};
+use crate::record::RestartLoop;
 use crate::simulator::Runner;
 use crate::simulator::changes::ChangeDetector;
 use crate::simulator::view::WorldView;
@@ -24,6 +25,10 @@ struct SampledScript<'a> {
 impl ScriptStatus for SampledScript<'_> {
     fn is_idle(&self) -> bool {
         self.is_idle
+    }
+
+    fn restart_loops(&self) -> Vec<RestartLoop> {
+        self.state.timers.supervision.probers.restart_loops()
     }
 
     fn quiet_period_end(&self, world: &World, since: Time) -> Time {
@@ -251,7 +256,7 @@ impl Runner<'_> {
         }
 
         // This runs after every event, so only compute `is_idle` if there is a sampler.
-        let is_idle = self.sampler.is_some() && self.nothing_is_pending();
+        let is_idle = self.sampler.is_some() && self.has_only_restart_loops();
         if let Some(sampler) = &mut self.sampler {
             let script = SampledScript { plan: self.plan, state: &self.script, is_idle };
             let flow = sampler.sample(&mut self.simulation, &script);

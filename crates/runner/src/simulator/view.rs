@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use crate::interpreter::{ClusterView, KeyValue, ListingReplies, PeerEntry};
-use sim_core::{NodeId, NodeIx, Slot, Span};
+use crate::interpreter::{ClusterView, KeyValue, ListingReplies, PeerEntry, PingReply};
+use sim_core::{NodeId, NodeIx, Slot, Span, Time};
 use sim_engine::{NodeNo, Paths, ProcessStatus, World};
 use sim_node::clients::command::{
     AdmissionCache, has_postponed_command, migrates_atomically, pauses_writes,
@@ -118,6 +118,19 @@ impl ClusterView for WorldView<'_> {
 
     fn is_stalled(&self, node: NodeNo) -> bool {
         self.0.is_stalled(node)
+    }
+
+    fn ping_reply(&self, node: NodeNo, sent_at: Time) -> Option<PingReply> {
+        let has_replied = match self.0.status(node) {
+            ProcessStatus::Running => true,
+            // A server replies between two steps of a load, but not between those of a flush, which
+            // are stalls.
+            ProcessStatus::Blocked => {
+                !self.0.is_stalled(node) && self.0.busy_since(node) > Some(sent_at)
+            }
+            _ => false,
+        };
+        has_replied.then(|| PingReply::of(self.is_loading(node)))
     }
 
     fn is_migrating(&self, node: NodeNo) -> bool {

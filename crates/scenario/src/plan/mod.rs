@@ -56,7 +56,7 @@ use crate::located::Located;
 use crate::node_directory::NodeDirectory;
 use crate::passwords::StandIns;
 use crate::source::{ByteSpan, Source};
-use crate::step::{self, Command, ContainerRules, PodAction, Step, Supervisor};
+use crate::step::{self, Command, ContainerRules, PodAction, PodOptions, Step, Supervisor};
 use crate::units::InvalidValue;
 use crate::warning::{Warning, WarningKind};
 use crate::words::bad_value;
@@ -590,6 +590,16 @@ fn span_of<T>(key: &Option<Located<T>>) -> Option<ByteSpan> {
 
 #[warn(missing_docs)]
 impl Plan {
+    /// Returns the options of the chart and of each pod step.
+    #[doc(hidden)]
+    pub fn pod_options(&self) -> impl Iterator<Item = &PodOptions> {
+        let of_steps = self.steps.iter().filter_map(|planned| match &planned.step {
+            Step::Pods(pods) => Some(&pods.options),
+            _ => None,
+        });
+        self.roster.chart.iter().chain(of_steps)
+    }
+
     /// Returns the name that steps and messages use for `node`.
     #[must_use]
     pub fn name(&self, node: NodeNo) -> String {

@@ -2,9 +2,11 @@
 
 mod back_off;
 mod budget;
+mod probe;
 
 pub use back_off::BackOff;
 pub use budget::{Budget, PodCount};
+pub use probe::{Probe, ProbeCheck, ProbeKind};
 
 use sim_core::Span;
 
@@ -71,9 +73,32 @@ pub struct PodOptions {
     pub probe_delay: Span,
     /// `minReadySeconds`.
     pub min_ready: Span,
+    pub liveness: Probe,
+    pub startup: Probe,
 }
 
 impl PodOptions {
+    /// Returns true if a probe can restart the container.
+    #[must_use]
+    pub fn has_probe(&self) -> bool {
+        self.liveness.exists() || self.startup.exists()
+    }
+
+    #[must_use]
+    pub fn probe(&self, kind: ProbeKind) -> Probe {
+        match kind {
+            ProbeKind::Startup => self.startup,
+            ProbeKind::Liveness => self.liveness,
+        }
+    }
+
+    pub fn probe_mut(&mut self, kind: ProbeKind) -> &mut Probe {
+        match kind {
+            ProbeKind::Startup => &mut self.startup,
+            ProbeKind::Liveness => &mut self.liveness,
+        }
+    }
+
     /// Returns true if a pod's replacement can be delayed by a pod that is not ready.
     #[must_use]
     pub fn waits_for_other_pods(&self) -> bool {
@@ -93,7 +118,7 @@ impl PodOptions {
     }
 
     /// Formats every option as it is written in a step, in a fixed order.
-    fn format_all(&self) -> [String; 15] {
+    fn format_all(&self) -> Vec<String> {
         let storage = match (self.keeps_volume, self.keeps_data) {
             (true, true) => "with volume",
             (true, false) => "without data",
@@ -113,7 +138,7 @@ impl PodOptions {
         let policy = if self.is_ordered { "ordered" } else { "parallel" };
         let pacing = if self.is_sequential { "one-at-a-time" } else { "" };
 
-        [
+        let mut options = vec![
             storage.to_owned(),
             address.to_owned(),
             format!("prestop {hook}"),
@@ -129,6 +154,10 @@ impl PodOptions {
             format!("grace {}", self.grace),
             format!("loading {}", self.loading),
             format!("for {}", self.downtime),
-        ]
+        ];
+        for kind in ProbeKind::ALL {
+            options.extend(self.probe(kind).format_all(kind));
+        }
+        options
     }
 }

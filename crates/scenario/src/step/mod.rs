@@ -72,8 +72,8 @@ pub use crate::step::name::{LetValue, Selector, ShardRole, slot_or_key};
 pub use crate::step::pattern::Pattern;
 pub(crate) use crate::step::pods::parse_default_options;
 pub use crate::step::pods::{
-    BackOff, Budget, PodAction, PodCount, PodOptions, PodStep, Readiness, is_kubectl_flag,
-    split_pod_name,
+    BackOff, Budget, PodAction, PodCount, PodOptions, PodStep, Probe, ProbeCheck, ProbeKind,
+    Readiness, is_kubectl_flag, split_pod_name,
 };
 pub use crate::step::process::{ContainerRules, ProcessAction, Supervisor};
 pub(crate) use crate::step::sequence::LineSplitter;

@@ -7,11 +7,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::virtual_time::{NodeSnapshot, ObservedService};
-use sim_core::{Args, Ids, NodeId, NodeIx, Reply, Slot, Span, args};
+use sim_core::{Args, Ids, NodeId, NodeIx, Reply, Slot, Span, Time, args};
 use sim_engine::{NodeNo, Paths, ProcessStatus};
 use sim_node::config::{Config, Mode};
 use sim_node::{Access, Admission, DownReason, PauseReason, UnavailableCause};
-use sim_runner::interpreter::{ClusterView, KeyValue, ListingReplies, PeerEntry, info_field};
+use sim_runner::interpreter::{
+    ClusterView, KeyValue, ListingReplies, PeerEntry, PingReply, info_field,
+};
 use sim_scenario::NodeFile;
 use sim_scenario::listing::NodeLine;
 
@@ -35,6 +37,10 @@ pub(crate) trait NodeSource {
     fn file(&self, node: NodeNo, file: NodeFile) -> Option<String>;
     /// Returns a running node's treatment of a read and a write.
     fn service(&self, node: NodeNo, snapshot: &NodeSnapshot) -> ObservedService;
+    /// Returns the last time at which a node was found to have replied after a `call` had given up.
+    fn late_reply_at(&self, _node: NodeNo) -> Option<Time> {
+        None
+    }
     /// See [`ClusterView::client_pause`].
     fn client_pause(&self, _node: NodeNo) -> Option<(PauseReason, Span)> {
         None
@@ -183,6 +189,19 @@ impl ClusterView for RealView<'_> {
 
     fn is_loading(&self, node: NodeNo) -> bool {
         self.has_info(node, "loading", "1")
+    }
+
+    fn ping_reply(&self, node: NodeNo, sent_at: Time) -> Option<PingReply> {
+        // This query also collects any late replies, so it comes first.
+        let is_loading = self.is_loading(node);
+        if is_loading || self.status(node) == ProcessStatus::Running {
+            return Some(PingReply::of(is_loading));
+        }
+
+        // A server that replies late and is busy again is between two steps of a load, or between
+        // two MIGRATE commands.
+        let has_replied = self.source.late_reply_at(node) > Some(sent_at);
+        has_replied.then(|| PingReply::of(!self.is_migrating(node)))
     }
 
     fn has_master_link(&self, node: NodeNo) -> bool {

@@ -199,3 +199,13 @@ fn messages_with_a_common_start_keep_their_own_meanings() {
         assert_eq!(problems(&found), topics, "{line}");
     }
 }
+
+#[test]
+fn shutdowns_during_a_load_are_no_part_of_the_crash_before_them() {
+    let log = include_str!("../../../data/logs/probe_loop.log");
+    let advice = "The signal arrived while data was loading";
+    assert!(report(log, 1).to_string().contains(advice));
+
+    let (crash, _) = log.split_once("1:signal-handler").unwrap();
+    assert!(!report(crash, 1).to_string().contains(advice));
+}

@@ -158,6 +158,9 @@ impl WhatifReport<'_> {
             Advice::RaiseBufferLimit(remedy) => {
                 write_labelled(out, "Later", &self.describe_buffer_limit(remedy))
             }
+            Advice::SatisfyProbes { remedy, recovers } => {
+                write_labelled(out, "Later", &super::probes::describe_remedy(remedy, *recovers))
+            }
             Advice::EnlargeBacklog { remedy, full_resyncs, duration } => {
                 let text = self.describe_backlog(remedy, full_resyncs, duration.as_ref());
                 write_labelled(out, "Later", &text)
@@ -446,8 +449,15 @@ fn error_check(prediction: &Prediction, replica: NodeNo) -> String {
 }
 
 fn is_remedy(advice: &Advice) -> bool {
-    use Advice::{ForceFailover, Repair, Start, TakeOver};
-    matches!(advice, TakeOver { .. } | ForceFailover { .. } | Start { .. } | Repair { .. })
+    use Advice::{ForceFailover, Repair, SatisfyProbes, Start, TakeOver};
+    matches!(
+        advice,
+        TakeOver { .. }
+            | ForceFailover { .. }
+            | Start { .. }
+            | Repair { .. }
+            | SatisfyProbes { recovers: true, .. }
+    )
 }
 
 /// States a remedy, its result, and its price.

@@ -114,7 +114,7 @@ impl Prediction {
 
     /// Returns true if a process starts again after the fault.
     pub(crate) fn has_restarts(&self) -> bool {
-        if self.restarts_immediately {
+        if self.restarts_immediately || self.trial.results().iter().any(Outcome::has_probe_stop) {
             return true;
         }
         if !self.stops_processes {

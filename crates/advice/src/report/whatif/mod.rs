@@ -9,6 +9,7 @@ mod duration;
 mod explanation;
 mod losses;
 mod pods;
+mod probes;
 mod records;
 mod resyncs;
 mod sides;

@@ -18,9 +18,15 @@ use sim_scenario::step::{BackOff, PodAction, PodOptions, PodStep, Readiness};
 use sim_scenario::units::plural;
 
 impl WhatifReport<'_> {
-    /// Reports pods that never became ready, hooks that failed and servers that were killed.
+    /// Reports pods that never became ready, probes and hooks that failed, and servers that were killed.
     pub(super) fn pod_problems(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         self.write_pod_events("Stall", |change| matches!(change, PodChange::Stalled { .. }), out)?;
+        let probe_event = if self.prediction.has_restart_loop() {
+            PodChange::Looping
+        } else {
+            PodChange::ProbeFailed
+        };
+        self.write_pod_events("Probe", |change| change == probe_event, out)?;
         self.write_pod_events("Hook", |change| change == PodChange::HookFailed, out)?;
         self.write_pod_events("Killed", |change| change == PodChange::Killed, out)?;
 
@@ -34,7 +40,7 @@ impl WhatifReport<'_> {
     fn write_pod_events(
         &self,
         label: &str,
-        is_wanted: fn(PodChange) -> bool,
+        is_wanted: impl Fn(PodChange) -> bool,
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
         let trial = &self.prediction.trial;
@@ -171,14 +177,14 @@ pub(super) fn kubelet_assumptions(prediction: &Prediction) -> Vec<String> {
         assumed
             .push(format!("a crashed container restarts in {delay} with its address and {files}"));
     }
-    if restarted.values().any(|back_off| back_off.is_active()) {
+    if restarted.values().any(|back_off| back_off.is_active()) || prediction.has_restart_loop() {
         assumed.push("the kubelet's default back-off".to_owned());
     }
     let (_, stopped) = prediction.paused_and_stopped();
-    if prediction.stops_processes && !stopped.is_empty() {
+    if prediction.stops_processes && !stopped.is_empty() && !prediction.has_restart_loop() {
         assumed.push("the stopped pods are not rescheduled or restarted".to_owned());
     }
-    assumed.push("no liveness probe".to_owned());
+    assumed.extend(super::probes::assumptions(plan));
     assumed
 }
 
@@ -230,10 +236,12 @@ pub(super) fn stall_sentence(prediction: &Prediction) -> String {
     let stalled = pods::stalled_runs(&prediction.trial);
     let runs = prediction.trial.runs();
     let subject = stalled_operation(prediction);
+    let cause =
+        if prediction.has_restart_loop() { ": a probe keeps stopping a server" } else { "" };
     match stalled {
         0 => String::new(),
-        _ if stalled == runs => format!("The {subject} STALLS. "),
-        _ => format!("The {subject} STALLS in {stalled} of {runs} runs. "),
+        _ if stalled == runs => format!("The {subject} STALLS{cause}. "),
+        _ => format!("The {subject} STALLS in {stalled} of {runs} runs{cause}. "),
     }
 }
 
@@ -255,6 +263,9 @@ pub(super) fn stalled_cases(tried: &[WhatifCaseResult]) -> String {
 }
 
 fn stalled_operation(prediction: &Prediction) -> &'static str {
+    if !prediction.trial.results().iter().any(Outcome::has_stalled_step) {
+        return "restart of a pod";
+    }
     let deletions =
         |run: &Outcome| run.pods.iter().filter(|event| event.change == PodChange::Deleted).count();
     let deleted = prediction.trial.results().iter().map(deletions).min().unwrap_or(0);

@@ -290,6 +290,15 @@ fn advice_json(prediction: &Prediction, advice: &Advice) -> Value {
         Advice::RaiseBufferLimit(remedy) => {
             object!({ "later": "buffer-limit", "config": config_json(remedy) })
         }
+        Advice::SatisfyProbes { remedy, recovers } => {
+            let mut record = object!({ "later": "probes", "config": config_json(remedy), "recovers": *recovers });
+            for change in &remedy.0 {
+                if let &Change::ProbeFailures(kind, count) = change {
+                    record[format!("{}_failures", kind.keyword())] = count.into();
+                }
+            }
+            record
+        }
         Advice::EnlargeBacklog { remedy, full_resyncs, duration } => object!({
             "later": "backlog-size", "config": config_json(remedy),
             "full_resyncs": count_stats_json(full_resyncs),

@@ -148,8 +148,12 @@ fn summary(prediction: &Prediction, usual: &Prediction) -> Vec<&'static str> {
         clauses.push("no write is lost");
     }
 
-    if prediction.stalls() {
+    if prediction.has_restart_loop() {
+        clauses.push("a pod STALLS because a probe keeps stopping it");
+    } else if prediction.stalls() {
         clauses.push("the replacement of the pods STALLS");
+    } else if usual.has_restart_loop() {
+        clauses.push("no pod is in a restart loop");
     } else if usual.stalls() {
         clauses.push("all pods are replaced");
     }

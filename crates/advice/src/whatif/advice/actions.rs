@@ -28,6 +28,7 @@ impl Advice {
             | Advice::MoveReplica(..)
             | Advice::AddReplica(..)
             | Advice::RaiseBufferLimit(_)
+            | Advice::SatisfyProbes { .. }
             | Advice::EnlargeBacklog { .. }
             | Advice::Reconfigure { .. } => false,
         }

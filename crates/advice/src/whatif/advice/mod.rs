@@ -5,6 +5,7 @@ mod actions;
 mod immediate;
 mod long_term;
 mod preventive;
+mod probes;
 pub(crate) mod repair;
 mod resyncs;
 
@@ -93,6 +94,12 @@ pub enum Advice {
     },
     /// Raise the replicas' output buffer limit, so that no resync loops.
     RaiseBufferLimit(Remedy),
+    /// Change the probes or the flush, so that no probe stops a server.
+    SatisfyProbes {
+        remedy: Remedy,
+        /// Whether every run then recovers, without a stall or a resync loop.
+        recovers: bool,
+    },
     /// Enlarge the replication backlog, so that resyncs are partial.
     EnlargeBacklog {
         remedy: Remedy,
@@ -134,6 +141,11 @@ pub(super) fn find_mitigations(
     let advisor =
         Advisor { question, runner, prediction, plan_after_fault, untested: RefCell::default() };
 
+    // The other mitigations assume that a server stays up once it has been started.
+    if prediction.has_restart_loop() {
+        return (Vec::from_iter(advisor.satisfy_probes()), advisor.untested.into_inner());
+    }
+
     let mut advice = match prediction.verdict {
         FaultOutcome::Stuck | FaultOutcome::RecoversInSomeRuns => advisor.recovery_advice(),
         FaultOutcome::Recovers => {
@@ -145,6 +157,7 @@ pub(super) fn find_mitigations(
         FaultOutcome::Undecided => Vec::new(),
         FaultOutcome::AlreadyDown => return (Vec::new(), Vec::new()),
     };
+    advice.extend(advisor.satisfy_probes());
     advice.extend(advisor.resize_buffers());
     (advice, advisor.untested.into_inner())
 }

@@ -97,12 +97,15 @@ impl Campaign {
                     overflow.describe(&names)
                 )
             }),
+            ImpactKind::RestartLoop => run.recovery.restart_loops.first().map(|pod| {
+                format!("{} is in a restart loop: {}.", names.name(pod.node), pod.cause)
+            }),
             _ => None,
         };
 
         let invariant = match kind {
             ImpactKind::LostWrites => Some(Invariant::Durability),
-            ImpactKind::ResyncLoop => None,
+            ImpactKind::ResyncLoop | ImpactKind::RestartLoop => None,
             _ => Some(Invariant::Availability),
         };
         let verdict = invariant.and_then(|invariant| {
@@ -162,7 +165,7 @@ impl Campaign {
             ImpactKind::LostWrites => {
                 workloads.map(|name| format!("expect workload {name} lost = 0")).collect()
             }
-            ImpactKind::ResyncLoop => Vec::new(),
+            ImpactKind::ResyncLoop | ImpactKind::RestartLoop => Vec::new(),
             _ if size == ENDLESS => vec![AVAILABILITY_PROMISE.to_owned()],
             _ => limits
                 .flat_map(|limit| {

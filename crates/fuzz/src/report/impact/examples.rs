@@ -54,7 +54,9 @@ impl ImpactReport<'_> {
 
         let cases = self.impact.cases(kind);
         let harm = match kind {
-            ImpactKind::Endless(_) | ImpactKind::ResyncLoop => String::new(),
+            ImpactKind::Endless(_) | ImpactKind::ResyncLoop | ImpactKind::RestartLoop => {
+                String::new()
+            }
             _ if example.size == ENDLESS => ", for good".to_owned(),
             ImpactKind::LostWrites => format!(", which loses {}", format_size(kind, example.size)),
             _ => format!(", for {}", format_size(kind, example.size)),
@@ -63,7 +65,7 @@ impl ImpactReport<'_> {
         let title = format!("{}, such as ID {id}{harm}{ending}", counted_label(kind, cases));
 
         let mut sentences = Vec::from_iter(example.reason.clone());
-        if detail == Detail::Full && *kind != ImpactKind::ResyncLoop {
+        if detail == Detail::Full && !kind.is_loop() {
             sentences.push(describe_verdict(&example.verdict));
         }
         if let Some(remedy) = &example.remedy {
@@ -83,6 +85,7 @@ fn counted_label(kind: &ImpactKind, cases: u64) -> String {
         _ if cases != 1 => return format!("{} {}", count(cases), label(kind)),
         ImpactKind::Endless(_) => "never recovers",
         ImpactKind::ResyncLoop => "has a resync loop",
+        ImpactKind::RestartLoop => "has a restart loop",
         ImpactKind::LostWrites => "loses writes",
         ImpactKind::Outage => "has an outage",
         ImpactKind::LingeringOutage => "stays down after the faults",

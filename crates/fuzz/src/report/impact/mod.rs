@@ -74,7 +74,7 @@ impl<'a> ImpactReport<'a> {
 
         for kind in ImpactKind::FIXED {
             let is_shown = match kind {
-                ImpactKind::ResyncLoop => self.impact.cases(&kind) > 0,
+                ImpactKind::ResyncLoop | ImpactKind::RestartLoop => self.impact.cases(&kind) > 0,
                 ImpactKind::LingeringOutage => detail == Detail::Full,
                 _ => true,
             };
@@ -94,7 +94,7 @@ impl<'a> ImpactReport<'a> {
         }
 
         let id = |seed: Option<u64>| seed.map(|seed| seed.to_string()).unwrap_or_default();
-        if matches!(kind, ImpactKind::Endless(_) | ImpactKind::ResyncLoop) {
+        if matches!(kind, ImpactKind::Endless(_)) || kind.is_loop() {
             row[5] = id(self.impact.simplest_seed(kind));
         } else if let Some([median, worst]) = self.figures(kind) {
             row[2] = format_size(kind, median.size);
@@ -224,6 +224,7 @@ pub(super) fn label(kind: &ImpactKind) -> String {
     match kind {
         ImpactKind::Endless(reason) => format!("never recover: {reason}"),
         ImpactKind::ResyncLoop => "have a resync loop".to_owned(),
+        ImpactKind::RestartLoop => "have a restart loop".to_owned(),
         ImpactKind::LostWrites => "lose writes".to_owned(),
         ImpactKind::Outage => "have an outage".to_owned(),
         ImpactKind::LingeringOutage => "stay down after the faults".to_owned(),
@@ -233,7 +234,7 @@ pub(super) fn label(kind: &ImpactKind) -> String {
 /// Formats a size as the timeline of its test case does.
 pub(super) fn format_size(kind: &ImpactKind, size: u64) -> String {
     match kind {
-        ImpactKind::LostWrites | ImpactKind::ResyncLoop => count(size),
+        ImpactKind::LostWrites | ImpactKind::ResyncLoop | ImpactKind::RestartLoop => count(size),
         _ => format_duration(Span::millis(size)),
     }
 }

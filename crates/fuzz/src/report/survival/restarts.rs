@@ -5,8 +5,10 @@ use crate::report::survival::table::RowResult;
 use crate::report::survival::{FaultCases, SurvivalReport};
 use crate::trial;
 use crate::trial::replicas::UnsyncedReplica;
-use sim_analysis::remedy::{Change, Remedy, sizes};
+use sim_analysis::remedy::{Change, Remedy, probes, sizes};
 use sim_core::{Seed, Time};
+use sim_scenario::ScenarioFile;
+use sim_scenario::plan::Plan;
 
 const PASSWORD_REMEDY: &str = "Remedy: make `masterauth` match the password on every \
     node, and save both in its config file, as CONFIG REWRITE does.";
@@ -46,8 +48,8 @@ impl SurvivalReport<'_> {
         lines
     }
 
-    /// Returns the remedy for a replica that does not sync in the test case of `seed`. A buffer limit is
-    /// only named if it ends a resync loop there.
+    /// Returns the remedy for a replica that does not sync in the test case of `seed`. A setting is
+    /// only named if it ends a loop there.
     pub(super) fn sync_remedy(
         &self,
         unsynced: &UnsyncedReplica,
@@ -59,6 +61,12 @@ impl SurvivalReport<'_> {
 
         let file = self.campaign.generate_case(seed?);
         let plan = trial::load(&file).ok()?;
+        if let Some(remedy) = probe_remedy(&file, &plan) {
+            return Some(format!(
+                "Remedy: {remedy}, with which this test case has no restart loop."
+            ));
+        }
+
         let remedy = Remedy(vec![Change::ReplicaBufferLimit(sizes::buffer_limit(&plan)?)]);
         let changed = trial::load(&remedy.applied_to(&file)).ok()?;
         let loops = |plan| !trial::recovery(plan, Time::ZERO).resync_loops.is_empty();
@@ -74,4 +82,19 @@ impl SurvivalReport<'_> {
         let reason = unsynced.reason.as_ref().map(|reason| format!(": {reason}"));
         format!("{replica} does not sync with {master}{}", reason.unwrap_or_default())
     }
+}
+
+/// Returns the smallest change that ends the restart loop of a test case, if it has one.
+fn probe_remedy(file: &ScenarioFile, plan: &Plan) -> Option<Remedy> {
+    let loops = |plan: &Plan| {
+        let run = trial::run_case_with_service(&trial::promise::without_checks(plan));
+        !run.recovery.restart_loops.is_empty()
+    };
+    let remedies = probes::remedies(plan);
+    if remedies.is_empty() || !loops(plan) {
+        return None;
+    }
+    remedies
+        .into_iter()
+        .find(|remedy| trial::load(&remedy.applied_to(file)).is_ok_and(|changed| !loops(&changed)))
 }

@@ -4,6 +4,8 @@
 //! without using the network.
 
 mod gates;
+pub(super) mod probes;
+mod termination;
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -11,22 +13,19 @@ use std::net::{Ipv4Addr, SocketAddr};
 use crate::halt::RunResult;
 use crate::interpreter::outcomes::StallReason;
 use crate::interpreter::output_check::OutputSource;
-use crate::interpreter::variables::is_master_with_slots;
+use crate::interpreter::pods::termination::Termination;
 use crate::interpreter::{ActionProgress, Backend, status_name};
 use crate::record::{PodChange, PodEvent, RecordEvent, StepDuration};
 use sim_core::{RngPurpose, Span, Time};
 use sim_engine::{Fault, NEVER, NodeNo, ProcessStatus};
-use sim_scenario::argv;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{
-    PodAction, PodOptions, PodStep, ProcessAction, Readiness, RedisCli, Step, Supervisor,
+    PodAction, PodOptions, PodStep, ProcessAction, Readiness, Step, Supervisor,
 };
 use sim_scenario::units::plural;
 
 /// The interval at which a terminating pod is checked.
 const POLL_INTERVAL: Span = Span::millis(100);
-/// The minimum time between SIGTERM and SIGKILL, even if the preStop hook used up the grace period.
-const MIN_GRACE: Span = Span::secs(2);
 /// The time until the controller learns that a container is running.
 const STATUS_DELAY: Span = Span::secs(1);
 /// Kubernetes waits for readiness forever. A run waits this many node timeouts, which allows for a
@@ -66,7 +65,7 @@ pub(super) struct PodReplacement {
     queue: Vec<NodeNo>,
     step_start: Time,
     phase: ReplacementPhase,
-    /// The end of the grace period, or of the wait for this pod or others to become ready.
+    /// The end of the wait for this pod or others to become ready.
     deadline: Time,
     /// True until a probe finds that the new server is not loading.
     may_be_in_first_load: bool,
@@ -76,9 +75,7 @@ pub(super) struct PodReplacement {
 enum ReplacementPhase {
     /// The pod is deleted as soon as the state of the other pods allows it.
     Deleting,
-    /// The preStop hook is waiting for the node to become a replica.
-    PreStopHook,
-    Terminating,
+    Terminating(Termination),
     /// The controller has not created the new pod yet.
     AwaitingCreation,
     Gone,
@@ -222,8 +219,9 @@ impl dyn Backend<'_> + '_ {
         let Step::Pods(pods) = &step.step else { return Ok(()) };
         match pod.phase {
             ReplacementPhase::Deleting => self.try_delete_pod(step, pods, pod),
-            ReplacementPhase::PreStopHook => self.poll_hook(step, &pods.options, pod),
-            ReplacementPhase::Terminating => self.poll_termination(step, pod),
+            ReplacementPhase::Terminating(termination) => {
+                self.poll_termination(step, &pods.options, pod, termination)
+            }
             ReplacementPhase::AwaitingCreation => self.try_create_pod(step, pods, pod),
             ReplacementPhase::Gone => self.try_start_pod(step, &pods.options, pod),
             ReplacementPhase::Probing(passing_since) => {
@@ -256,37 +254,24 @@ impl dyn Backend<'_> + '_ {
             return self.postpone_deletion(step, pod_step, pod, &obstacle);
         }
 
-        self.delete_pod(&mut pod, options)?;
+        self.report_pod(pod.node, PodChange::Deleted, "is deleted")?;
+        self.supervision().release(pod.node);
+        pod.phase = ReplacementPhase::Terminating(self.begin_termination(pod.node, options)?);
         self.check_pod_at(now + POLL_INTERVAL, step, pod);
         Ok(())
     }
 
-    /// Sends SIGTERM once the preStop hook has finished or has used up the grace period.
-    fn poll_hook(
+    /// Waits for the preStop hook and for the server's exit.
+    fn poll_termination(
         &mut self,
         step: &PlannedStep,
         options: &PodOptions,
         mut pod: PodReplacement,
+        mut termination: Termination,
     ) -> RunResult {
         let now = self.now();
-        let is_finished = !options.awaits_failover || !self.has_slots(pod.node);
-        if is_finished {
-            self.terminate_pod(&mut pod);
-        } else if now >= pod.deadline {
-            let text = "is still a master when the grace period ends its preStop hook";
-            self.report_pod(pod.node, PodChange::HookFailed, text)?;
-            self.terminate_pod(&mut pod);
-        }
-
-        self.check_pod_at(now + POLL_INTERVAL, step, pod);
-        Ok(())
-    }
-
-    /// Waits for the server to exit, and kills it at the end of the grace period.
-    fn poll_termination(&mut self, step: &PlannedStep, mut pod: PodReplacement) -> RunResult {
-        let now = self.now();
         let node = pod.node;
-        if self.status(node) == ProcessStatus::Down {
+        if !termination.is_in_hook && self.status(node) == ProcessStatus::Down {
             // The pod's network goes away like a machine that is switched off. This only fails if
             // it is off already.
             let _ =
@@ -296,10 +281,8 @@ impl dyn Backend<'_> + '_ {
             return self.advance_replacement(step, pod);
         }
 
-        if now >= pod.deadline {
-            let text = self.add_pod_output(node, "has exceeded its grace period");
-            self.kill_after_grace(node, text)?;
-        }
+        self.advance_termination(node, options, &mut termination)?;
+        pod.phase = ReplacementPhase::Terminating(termination);
         self.check_pod_at(now + POLL_INTERVAL, step, pod);
         Ok(())
     }
@@ -350,9 +333,13 @@ impl dyn Backend<'_> + '_ {
         let now = self.now();
         let options = &pod_step.options;
         if let Err(reason) = self.probe_readiness(pod.node, options.readiness) {
+            if self.probers().is_looping(pod.node) {
+                return self.report_stall(pod_step, &pod, "it is in a restart loop");
+            }
+
             // Only the first load is certain to end. A resync can loop.
             pod.may_be_in_first_load &= self.view().is_loading(pod.node);
-            if pod.may_be_in_first_load {
+            if pod.may_be_in_first_load || self.may_enter_restart_loop(pod.node) {
                 pod.deadline += options.probe_period;
             }
             if now >= pod.deadline {
@@ -379,22 +366,6 @@ impl dyn Backend<'_> + '_ {
 
     fn check_pod_at(&mut self, time: Time, step: &PlannedStep, pod: PodReplacement) {
         self.script_mut().timers.add_pod(time, step, pod);
-    }
-
-    /// Starts the grace period, with the preStop hook or else with SIGTERM.
-    fn delete_pod(&mut self, pod: &mut PodReplacement, options: &PodOptions) -> RunResult {
-        self.report_pod(pod.node, PodChange::Deleted, "is deleted")?;
-        self.supervision().release(pod.node);
-        pod.deadline = self.now() + options.grace;
-
-        let has_hook = options.fails_over && options.grace > Span::ZERO;
-        let is_hook_running = if has_hook { self.start_hook(pod.node)? } else { false };
-        if is_hook_running {
-            pod.phase = ReplacementPhase::PreStopHook;
-        } else {
-            self.terminate_pod(pod);
-        }
-        Ok(())
     }
 
     /// Starts the wait for a new pod's readiness, and returns the time until the first probe.
@@ -459,66 +430,6 @@ impl dyn Backend<'_> + '_ {
         self.report_stalled_pod(pod.node, StallReason::NeverDeleted, pod.queue.len() + 1, text)
     }
 
-    fn terminate_pod(&mut self, pod: &mut PodReplacement) {
-        self.script_mut().timers.cancel_restart(pod.node);
-        // The server may be down already.
-        let _ = self.apply(&Fault::Terminate(pod.node));
-        pod.deadline = pod.deadline.max(self.now() + MIN_GRACE);
-        pod.phase = ReplacementPhase::Terminating;
-    }
-
-    fn has_slots(&self, node: NodeNo) -> bool {
-        is_master_with_slots(&*self.view(), node)
-    }
-
-    /// Sends CLUSTER FAILOVER to a master's first connected replica. Returns true if it was sent.
-    fn start_hook(&mut self, node: NodeNo) -> RunResult<bool> {
-        if !self.has_slots(node) {
-            return Ok(false);
-        }
-        let Some(replica) = self.connected_replica_address(node) else {
-            let text = "has no connected replica for its preStop hook";
-            self.report_pod(node, PodChange::HookFailed, text)?;
-            return Ok(false);
-        };
-
-        // The transcript shows the command without the password.
-        let mut command = argv!["cluster", "failover"];
-        let line = RedisCli::for_address(replica, command.clone()).line;
-        self.emit_from_timer(RecordEvent::Step(line, StepDuration::default()))?;
-
-        if let Some(password) = self.hook_password(node)
-            && !password.is_empty()
-        {
-            command = [argv!["--no-auth-warning", "-a", password], command].concat();
-        }
-        self.spawn_redis_cli(&RedisCli::for_address(replica, command))?;
-        Ok(true)
-    }
-
-    /// Returns the password in a pod's environment. CONFIG SET does not change it, but `configure`
-    /// stands for an update of the Secret too.
-    fn hook_password(&self, node: NodeNo) -> Option<String> {
-        let plan = self.plan();
-        if plan.config_edits().any(|(_, edit)| edit.is_for("requirepass"))
-            && let Some(password) = self.view().setting(node, "requirepass")
-        {
-            return Some(password);
-        }
-        plan.nodes[node.index()].config.get("requirepass")
-    }
-
-    fn connected_replica_address(&self, master: NodeNo) -> Option<SocketAddr> {
-        let view = self.view();
-        for node in self.plan().roster.members() {
-            let is_replica = view.myself(node).is_some_and(|entry| entry.master == view.id(master));
-            if is_replica && view.has_master_link(node) {
-                return Some(view.address(node));
-            }
-        }
-        None
-    }
-
     /// Starts the server of a replacement pod, with the volume and address that `options` specify.
     fn start_pod(&mut self, node: NodeNo, options: &PodOptions) -> RunResult {
         let old_address = self.view().address(node);
@@ -547,6 +458,7 @@ impl dyn Backend<'_> + '_ {
 
         let _ = self.apply(&Fault::Start(node));
         self.script_mut().timers.cancel_restart(node);
+        self.probe_new_pod(node, options);
         let now = self.now();
         self.supervision().record_new_pod(node, now);
         let text = format!("starts at {}{volume_note}", self.view().address(node));

@@ -158,6 +158,10 @@ impl SettleDetector {
     ) -> Option<Activity> {
         let mut ongoing = script.timers.pending_step().map(|text| Activity::Step(text.to_owned()));
         ongoing = ongoing.or(script.timers.supervision.awaited_restart().map(Activity::Restart));
+        // A paused server does not become active by itself, but its probe restarts it.
+        let probed = script.timers.supervision.probers.awaited(|node| view.status(node));
+        let paused = probed.filter(|&node| view.status(node) == ProcessStatus::Paused);
+        ongoing = ongoing.or(paused.map(Activity::Restart));
         for (node, busy_since) in plan.roster.all().zip(&mut self.busy_since) {
             let status = view.status(node);
             if matches!(status, ProcessStatus::Down | ProcessStatus::Paused) {

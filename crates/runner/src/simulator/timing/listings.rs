@@ -229,7 +229,7 @@ impl Runner<'_> {
         let mut copy = self.copy_without_clients()?;
         let period = self.simulation.node_timeout().times(LOOK_AHEAD_TIMEOUTS).max(LOOK_AHEAD_MIN);
         let now = self.simulation.now();
-        let next_timer = copy.script.next_timer();
+        let next_timer = copy.script.next_timer_without_probes();
         let ends_at_timer = !runs_timers && next_timer < now + period;
         copy.script.time_limit =
             if next_timer == NEVER { now + period } else { next_timer + period };

@@ -2,12 +2,34 @@
 
 use crate::capture::formats::ChartSettings;
 use crate::capture::helm::values::{Values, is_empty, scalar};
-use crate::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
+use crate::step::{Budget, PodAction, PodCount, PodOptions, Probe, ProbeCheck, Readiness};
 use sim_core::Span;
 
 /// The lines of the charts' redis.conf that differ from a server's defaults, or are rewritten.
-const DEFAULT_CONF: [&str; 3] =
-    ["save 900 1 300 10 60 10000", "repl-diskless-sync no", "appendonly no"];
+const DEFAULT_CONF: [&str; 5] = [
+    "save 900 1 300 10 60 10000",
+    "repl-diskless-sync no",
+    "replica-lazy-flush no",
+    "lazyfree-lazy-user-flush no",
+    "appendonly no",
+];
+
+/// The script's own timeout applies, which is a second shorter than that of the pod's spec.
+const LIVENESS_PROBE: Probe = Probe {
+    check: ProbeCheck::Answers,
+    period: Span::secs(5),
+    timeout: Span::secs(5),
+    failures: 5,
+    delay: Span::secs(5),
+};
+/// The port opens before the load, so this probe only helps by its delay. It is disabled by default.
+const STARTUP_PROBE: Probe = Probe {
+    check: ProbeCheck::Tcp,
+    period: Span::secs(10),
+    timeout: Span::secs(5),
+    failures: 6,
+    delay: Span::secs(300),
+};
 
 /// Names, access control, monitoring and the creation of the cluster.
 const IRRELEVANT: &str = "global common enabled nameOverride fullnameOverride namespaceOverride \
@@ -19,12 +41,11 @@ const IRRELEVANT: &str = "global common enabled nameOverride fullnameOverride na
     sysctlImage cluster.init cluster.replicas cluster.update cluster.externalAccess.service";
 const IRRELEVANT_FOR_VOLUMES: &str =
     "subPath storageClass annotations labels accessModes size matchLabels matchExpressions";
-/// The pod table shows the placement. Reports state that every pod can be scheduled, and that no
-/// liveness probe intervenes.
+/// The pod table shows the placement. Reports state that every pod can be scheduled.
 const IRRELEVANT_FOR_PODS: &str = "automountServiceAccountToken hostAliases containerPorts \
     podLabels podAnnotations priorityClassName resources resourcesPreset schedulerName \
     shareProcessNamespace podAffinityPreset podAntiAffinityPreset nodeAffinityPreset affinity \
-    nodeSelector tolerations topologySpreadConstraints extraVolumes livenessProbe \
+    nodeSelector tolerations topologySpreadConstraints extraVolumes startupProbe.path \
     readinessProbe.timeoutSeconds readinessProbe.failureThreshold";
 
 /// The environment variables from which the image's start script edits the server's files.
@@ -148,7 +169,7 @@ fn pods(values: &mut Values<'_>, server: &str, environment: &Environment) -> Pod
     pods
 }
 
-/// Sets the readiness probe of `pods` from the chart's values.
+/// Sets the probes of `pods` from the chart's values.
 fn read_probes(values: &mut Values<'_>, server: &str, is_external: bool, pods: &mut PodOptions) {
     let key = |name: &str| format!("{server}.{name}");
 
@@ -164,11 +185,23 @@ fn read_probes(values: &mut Values<'_>, server: &str, is_external: bool, pods: &
         .unwrap_or(Span::secs(5));
     values.require(&key("readinessProbe.successThreshold"), "1");
 
-    // A startup probe is reported once, rather than once for each of its keys.
-    if values.flag(&key("startupProbe.enabled")) == Some(true) {
-        values.mark_unrecognised(&key("startupProbe"));
+    if values.flag(&key("livenessProbe.enabled")).unwrap_or(true)
+        && is_empty(values.at(&key("customLivenessProbe")))
+    {
+        pods.liveness = values.probe(&key("livenessProbe"), LIVENESS_PROBE);
     }
-    values.ignore(&key("startupProbe"));
+    if values.flag(&key("startupProbe.enabled")).unwrap_or(false)
+        && is_empty(values.at(&key("customStartupProbe")))
+    {
+        pods.startup = values.probe(&key("startupProbe"), STARTUP_PROBE);
+    }
+
+    // The timing of a disabled or replaced probe has no effect.
+    for (probe, name) in [(pods.liveness, "livenessProbe"), (pods.startup, "startupProbe")] {
+        if !probe.exists() {
+            values.ignore(&key(name));
+        }
+    }
 }
 
 fn budget(values: &mut Values<'_>) -> Option<Budget> {

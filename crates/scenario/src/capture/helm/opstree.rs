@@ -1,8 +1,8 @@
 //! OT-CONTAINER-KIT's `redis-cluster` chart, with its operator and its image.
 
 use crate::capture::formats::ChartSettings;
-use crate::capture::helm::values::Values;
-use crate::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
+use crate::capture::helm::values::{Values, is_empty};
+use crate::step::{Budget, PodAction, PodCount, PodOptions, Probe, ProbeCheck, Readiness};
 use sim_core::Span;
 
 /// The directives that the image's start script sets in cluster mode, and for persistence.
@@ -19,7 +19,7 @@ const IRRELEVANT_FOR_CLUSTER: &str = "name clusterSize clusterVersion imagePullP
     imagePullSecrets redisSecret resources recreateStatefulSetOnUpdateInvalid \
     persistentVolumeClaimRetentionPolicy enableMasterSlaveAntiAffinity";
 const IRRELEVANT_FOR_ROLES: &str = "replicas serviceType affinity tolerations nodeSelector \
-    securityContext topologySpreadConstraints livenessProbe readinessProbe.timeoutSeconds \
+    securityContext topologySpreadConstraints readinessProbe.timeoutSeconds \
     readinessProbe.failureThreshold";
 
 /// The options that the StatefulSets of the leaders and the followers have separately.
@@ -32,7 +32,7 @@ struct RoleOptions {
 
 /// Converts the values of OT-CONTAINER-KIT's Redis Cluster chart to simulation settings.
 pub(super) fn convert(mut values: Values<'_>) -> ChartSettings {
-    values.assume("the defaults of OT-CONTAINER-KIT's chart and image");
+    values.assume("the defaults of OT-CONTAINER-KIT's chart and image and of its operator 0.28");
     values.assume("the operator neither generates redis.conf nor repairs the cluster");
     values.result.settings_notes.has_operator = true;
     values.image("redisCluster.image", "redisCluster.tag", "redis", "7.0.15");
@@ -105,9 +105,15 @@ fn pods(values: &mut Values<'_>) -> PodOptions {
     pods.is_ordered = values.is_ordered("podManagementPolicy").unwrap_or(true);
     pods.min_ready = values.seconds_at_least("redisCluster.minReadySeconds", 0).unwrap_or_default();
 
-    // The operator's hook ends as soon as the replica has accepted CLUSTER FAILOVER.
+    // The operator's hook has waited for the handover since v0.27.0.
     pods.fails_over = true;
-    pods.awaits_failover = false;
+
+    let liveness = liveness_probe(values, "redisCluster.leader.livenessProbe");
+    if liveness == liveness_probe(values, "redisCluster.follower.livenessProbe") {
+        pods.liveness = liveness;
+    } else {
+        values.mark_unrecognised("livenessProbe values that differ between leader and follower");
+    }
 
     let leader = role(values, "redisCluster.leader");
     let follower = role(values, "redisCluster.follower");
@@ -121,6 +127,21 @@ fn pods(values: &mut Values<'_>) -> PodOptions {
     pods.probe_period = leader.probe_period.unwrap_or(pods.probe_period);
     pods.probe_delay = leader.probe_delay.unwrap_or_default();
     pods
+}
+
+/// Reads a liveness probe. Unless it has a handler of its own, the operator adds one that has required
+/// PONG since v0.23.0. The operator has no startup probe.
+fn liveness_probe(values: &mut Values<'_>, path: &str) -> Probe {
+    let has = |handler: &str| !is_empty(&values.at(path)[handler]);
+    if ["exec", "httpGet", "grpc"].into_iter().any(has) {
+        values.ignore(path);
+        values.mark_unrecognised(path);
+        return Probe::NONE;
+    }
+
+    let check = if has("tcpSocket") { ProbeCheck::Tcp } else { ProbeCheck::Pong };
+    values.ignore(&format!("{path}.tcpSocket"));
+    values.probe(path, Probe { check, ..Probe::NONE })
 }
 
 fn role(values: &mut Values<'_>, path: &str) -> RoleOptions {

@@ -9,7 +9,7 @@ use yaml_rust2::Yaml;
 
 use crate::capture::formats::ChartSettings;
 use crate::listing::Origin;
-use crate::step::PodCount;
+use crate::step::{PodCount, Probe};
 use sim_core::Span;
 
 pub(super) struct Values<'y> {
@@ -73,6 +73,23 @@ impl<'y> Values<'y> {
         let secs =
             self.parse(path, |text| text.parse().ok().filter(|secs| valid.contains(secs)))?;
         Some(Span::secs(secs))
+    }
+
+    /// Reads the timing of a liveness or startup probe. The rest comes from `default`.
+    pub(super) fn probe(&mut self, path: &str, default: Probe) -> Probe {
+        let key = |name: &str| format!("{path}.{name}");
+        let valid = 1..=Probe::FAILURES_MAX;
+        let failures = self.parse(&key("failureThreshold"), |text| {
+            text.parse().ok().filter(|count| valid.contains(count))
+        });
+        self.require(&key("successThreshold"), "1");
+        Probe {
+            check: default.check,
+            period: self.seconds_at_least(&key("periodSeconds"), 1).unwrap_or(default.period),
+            timeout: self.seconds_at_least(&key("timeoutSeconds"), 1).unwrap_or(default.timeout),
+            failures: failures.unwrap_or(default.failures),
+            delay: self.seconds_at_least(&key("initialDelaySeconds"), 0).unwrap_or(default.delay),
+        }
     }
 
     pub(super) fn list(&mut self, path: &str) -> &'y [Yaml] {

@@ -23,7 +23,7 @@ use crate::plan::{InitialCluster, NodePlan, Plan, PlannedStep};
 use crate::query::{ClientQuery, QueryTarget};
 use crate::source::ByteSpan;
 use crate::step::{
-    CliRunMode, Command, InputLine, LetValue, Pattern, ProcessAction, RedisCli, Step,
+    CliRunMode, Command, InputLine, LetValue, Pattern, PodOptions, ProcessAction, RedisCli, Step,
     TerminalInput, check_name,
 };
 use crate::units::human_readable;
@@ -185,6 +185,8 @@ struct ScriptCheck<'a> {
     roster: &'a NodeDirectory,
     nodes: &'a [NodePlan],
     strict: bool,
+    /// True if a liveness or startup probe may restart a paused server.
+    has_probes: bool,
     start: Wall,
     limit: Span,
     /// True if the current step is part of a recorded session. It may then have ended early, or
@@ -227,6 +229,7 @@ impl<'a> ScriptCheck<'a> {
             roster: &plan.roster,
             nodes: &plan.nodes,
             strict: plan.strict,
+            has_probes: plan.pod_options().any(PodOptions::has_probe),
             start: plan.header.start,
             limit,
             is_recorded: false,
@@ -355,7 +358,9 @@ impl<'a> ScriptCheck<'a> {
         if !may_fail {
             self.check_immediate(step);
         }
-        if may_fail || step.duration.is_some() || step.is_pod_crash {
+        let is_probed_pause =
+            self.has_probes && matches!(step.step, Step::Process(ProcessAction::Pause, _));
+        if may_fail || step.duration.is_some() || step.is_pod_crash || is_probed_pause {
             self.mark_unknown(step);
         }
     }

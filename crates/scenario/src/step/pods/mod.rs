@@ -2,7 +2,9 @@
 
 mod kubectl;
 
-pub use crate::pod_options::{BackOff, Budget, PodCount, PodOptions, Readiness};
+pub use crate::pod_options::{
+    BackOff, Budget, PodCount, PodOptions, Probe, ProbeCheck, ProbeKind, Readiness,
+};
 use kubectl::PodFlags;
 pub use kubectl::is_kubectl_flag;
 
@@ -57,6 +59,8 @@ impl PodAction {
             loading: Span::ZERO,
             probe_period: Span::secs(10),
             min_ready: Span::ZERO,
+            liveness: Probe::NONE,
+            startup: Probe::NONE,
         }
     }
 
@@ -118,7 +122,9 @@ pub(super) fn rolling_restart(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step,
 /// The words that start an option, apart from the flags of kubectl.
 pub(super) const OPTIONS: &str = "with without same new prestop one-at-a-time readiness probe-period \
                        min-ready grace loading for probe-delay policy nodes-conf max-unavailable \
-                       min-available";
+                       min-available liveness liveness-period liveness-timeout liveness-failures \
+                       liveness-delay startup startup-period startup-timeout startup-failures \
+                       startup-delay";
 
 /// Parses the targets, options and kubectl flags of a pod step, which may come in any order.
 fn parse(
@@ -358,9 +364,33 @@ fn parse_option(
             options.budget = Some(Budget::MinAvailable(count));
         }
         "readiness" => options.readiness = cursor.one_of("a readiness probe", &Readiness::ALL)?,
-        _ => return Err(unknown_name(word, "an option", OPTIONS.split(' ').collect())),
+        _ => return parse_probe_option(cursor, word, options),
     }
     Ok(())
+}
+
+/// Parses the value of an option such as `liveness` or `startup-delay`, and rejects any other `word`.
+fn parse_probe_option(
+    cursor: &mut Cursor<'_>,
+    word: &Word,
+    options: &mut PodOptions,
+) -> Result<(), Diagnostic> {
+    for kind in ProbeKind::ALL {
+        let probe = options.probe_mut(kind);
+        match word.text.strip_prefix(kind.keyword()) {
+            Some("") => probe.check = cursor.one_of("a probe", &ProbeCheck::ALL)?,
+            Some("-period") => probe.period = cursor.value("a duration", at_least_a_second)?,
+            Some("-timeout") => probe.timeout = cursor.value("a duration", at_least_a_second)?,
+            Some("-delay") => probe.delay = cursor.value("a duration", units::duration)?,
+            Some("-failures") => {
+                let count = |text: &str| units::count(text, 1, Probe::FAILURES_MAX.into());
+                probe.failures = cursor.value("a number of failures", count)? as u32;
+            }
+            _ => continue,
+        }
+        return Ok(());
+    }
+    Err(unknown_name(word, "an option", OPTIONS.split(' ').collect()))
 }
 
 fn at_least_a_second(text: &str) -> Result<Span, InvalidValue> {

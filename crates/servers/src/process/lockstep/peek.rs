@@ -20,6 +20,7 @@ pub(super) struct PeekState {
     replies: ReplyDecoder,
     /// The number of commands that have not been answered.
     outstanding: usize,
+    late_reply_at: Option<Time>,
 }
 
 /// The AUTH commands for every password that the run has configured, oldest first.
@@ -125,6 +126,12 @@ impl LockstepCluster {
         Ok(Some(replies))
     }
 
+    /// Returns the last time at which a peek found a late reply to an earlier one.
+    #[must_use]
+    pub fn late_reply_at(&self, node: NodeNo) -> Option<Time> {
+        self.nodes[node.index()].running.as_ref()?.observer.late_reply_at
+    }
+
     /// Sends commands on the hidden connection, and gives the node turns until it has replied. That
     /// connection bypasses the simulated network. Returns `None` if the node cannot reply now.
     fn exchange(
@@ -141,7 +148,9 @@ impl LockstepCluster {
         }
 
         // Discard late replies to earlier peeks.
-        running.take_replies().ok_or(LockstepError::InvalidReply(address))?;
+        if !running.take_replies().ok_or(LockstepError::InvalidReply(address))?.is_empty() {
+            running.observer.late_reply_at = Some(now);
+        }
 
         if !running.sockets.has_hidden() {
             running.observer = PeekState::default();

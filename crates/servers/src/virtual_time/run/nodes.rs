@@ -389,6 +389,10 @@ impl NodeSource for RealNodes {
         self.states[node.index()].snapshot.clone()
     }
 
+    fn late_reply_at(&self, node: NodeNo) -> Option<Time> {
+        Some(self.scenario_time(self.with_cluster(|cluster| cluster.late_reply_at(node))?))
+    }
+
     fn call(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>> {
         let replies = self.cluster.borrow_mut().peek(node, commands);
         self.ok_or_store_error(replies)?
