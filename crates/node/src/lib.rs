@@ -87,7 +87,8 @@ pub use crate::wire::capabilities::Capabilities;
 pub use crate::wire::flags::Flags;
 pub use crate::wire::migration::{KeyBatch, MigrationId, SlotMessage, SlotSignal};
 pub use crate::wire::packet::{
-    Body, COUNTERS, Epoch, GOSSIP_BYTES, HEADER_BYTES, MessageType, Packet, PacketPool,
+    Body, COUNTERS, Epoch, GOSSIP_BYTES, HEADER_BYTES, MessageType, NACK_TYPE_NUMBER, NackReason,
+    Packet, PacketPool,
 };
 pub use crate::wire::replication::{ReplMessage, StreamCommand, Write};
 pub use crate::wire::section::{AnnouncedNames, Extensions, Gossip, GossipSection};

@@ -215,6 +215,9 @@ fn finish(
         Ok(mut plan) => {
             plan.notes.splice(0..0, notes);
             plan.unknown_directives = std::mem::take(&mut imports.unrecognised);
+            for node in &mut plan.nodes {
+                node.config.is_bus_exempt = imports.is_bus_exempt;
+            }
             plan.facts = imports.facts.unwrap_or(plan.facts);
             let mut no_errors = Vec::new();
             imports.redact(&mut plan.source, &mut no_errors);

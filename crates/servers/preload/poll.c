@@ -15,6 +15,9 @@ static struct interest {
     struct epoll_event event;
 } interests[MAX_FDS];
 static int interest_limit;
+/* The registrations of real descriptors, one of which may be another epoll set. Valkey 9.2 keeps
+ * its bus and replication links in such a nested set. */
+static struct interest real_interests[MAX_FDS];
 
 struct event_loop event_loop;
 
@@ -96,8 +99,20 @@ static uint32_t pending_events(int fd) {
     return socket_events(socket_of(fd)) & (interests[fd].event.events | POLLERR | POLLHUP);
 }
 
+static int register_real(int epoll, int operation, int fd, struct epoll_event *event) {
+    int result = REAL(epoll_ctl)(epoll, operation, fd, event);
+    if (result < 0 || fd >= MAX_FDS) return result;
+    if (operation == EPOLL_CTL_DEL) real_interests[fd].is_set = false;
+    else real_interests[fd] = (struct interest){true, epoll, *event};
+    return result;
+}
+
+static bool is_nested(int epoll) {
+    return epoll >= 0 && epoll < MAX_FDS && real_interests[epoll].is_set;
+}
+
 EXPORT int epoll_ctl(int epoll, int operation, int fd, struct epoll_event *event) {
-    if (!socket_of(fd)) return REAL(epoll_ctl)(epoll, operation, fd, event);
+    if (!socket_of(fd)) return register_real(epoll, operation, fd, event);
     struct interest *interest = &interests[fd];
     if (interest->is_set && interest->epoll != epoll) unsupported("a socket in two epoll sets");
     if (interest->is_set == (operation == EPOLL_CTL_ADD)) {
@@ -143,14 +158,40 @@ static int collect_events(int epoll, struct epoll_event *events, int capacity) {
     return count;
 }
 
+/* Appends each set in `epoll` that has a ready socket, because the kernel cannot see those. Returns
+ * the new number of events. */
+static int add_nested_sets(int epoll, struct epoll_event *events, int count, int capacity) {
+    for (int fd = 0; fd < interest_limit && count < capacity; fd++) {
+        const struct interest *it = &interests[fd];
+        if (!it->is_set || !is_nested(it->epoll)) continue;
+        const struct interest *set = &real_interests[it->epoll];
+        if (set->epoll != epoll || !pending_events(fd)) continue;
+
+        bool is_listed = false;
+        for (int i = 0; i < count; i++) is_listed |= events[i].data.u64 == set->event.data.u64;
+        if (!is_listed) events[count++] = (struct epoll_event){EPOLLIN, set->event.data};
+    }
+    return count;
+}
+
+static int ready_events(int epoll, struct epoll_event *events, int capacity) {
+    int ready = REAL(epoll_wait)(epoll, events, capacity, 0);
+    if (ready < 0) return -1;
+    ready += collect_events(epoll, events + ready, capacity - ready);
+    return add_nested_sets(epoll, events, ready, capacity);
+}
+
 static int dry_run_events(struct epoll_event *events) {
     events[0] = (struct epoll_event){EPOLLIN, interests[dry_run_poll()].event.data};
     return 1;
 }
 
 EXPORT int epoll_wait(int epoll, struct epoll_event *events, int capacity, int timeout) {
-    if (is_dry_run) return dry_run_events(events);
+    if (is_dry_run) return is_nested(epoll) ? 0 : dry_run_events(events);
     if (!self) return REAL(epoll_wait)(epoll, events, capacity, timeout);
+
+    /* The poll of a nested set is part of an iteration of the event loop, not another one. */
+    if (is_nested(epoll) && timeout == 0) return ready_events(epoll, events, capacity);
     bool is_main = self == node->processes[0].main;
     if (is_main) event_loop.polls++;
 
@@ -159,9 +200,7 @@ EXPORT int epoll_wait(int epoll, struct epoll_event *events, int capacity, int t
     uint64_t deadline = deadline_in(timeout);
     if (!wait_on(NULL, node->now)) return fail(EINTR);
     for (;;) {
-        int ready = REAL(epoll_wait)(epoll, events, capacity, 0);
-        if (ready < 0) return -1;
-        ready += collect_events(epoll, events + ready, capacity - ready);
+        int ready = ready_events(epoll, events, capacity);
         if (ready || node->now >= deadline) return ready;
         /* Linux interrupts this call after SIGSTOP and SIGCONT, but not poll or a sleep. A server
          * therefore runs its overdue timers before it reads the data that arrived meanwhile. */

@@ -46,7 +46,7 @@ pub(super) use verify::{VerifyArgs, VerifyBackend, VerifyFormat, VerifyReference
 static VERSION: LazyLock<String> =
     LazyLock::new(|| format!("{} (model revision {MODEL_REVISION})", env!("CARGO_PKG_VERSION")));
 static LONG_VERSION: LazyLock<String> =
-    LazyLock::new(|| format!("{}, a model of Redis 6.2 to 8.10 and Valkey 7.2 to 9.1", *VERSION));
+    LazyLock::new(|| format!("{}, a model of Redis 6.2 to 8.12 and Valkey 7.2 to 9.2", *VERSION));
 
 /// A deterministic simulator of Redis Cluster: gossip, failure detection, failover and resharding
 /// in virtual time.

@@ -122,7 +122,7 @@ impl<'a> ScenarioTest<'a> {
             name: self.name.clone(),
             path: self.path.clone(),
             snapshot: display_name(shared_file.unwrap_or(&self.snapshot.file)),
-            revision_note: ready.and_then(ReadyCase::revision_note),
+            revision_note: ready.and_then(|ready| ready.revision_note(self.mode)),
             denial: ready
                 .filter(|_| outcome.is_snapshot_failure())
                 .and_then(|ready| self.denial(ready)),
@@ -330,7 +330,11 @@ impl ReadyCase {
         stored.cloned().unwrap_or_else(|| self.failures.notes(&self.plan))
     }
 
-    fn revision_note(&self) -> Option<String> {
+    fn revision_note(&self, mode: TestMode<'_>) -> Option<String> {
+        // A change of the model cannot explain the result of a real server.
+        if mode.real_servers.is_some() {
+            return None;
+        }
         revision::describe_difference("The snapshot", self.stored.as_ref()?.revision)
     }
 }

@@ -21,7 +21,7 @@ use crate::playground::{PageErrors, load_to_run};
 use sim_analysis::trace::format::{DisplayNames, slots_phrase};
 use sim_core::{Ids, NodeIx, SlotSet, Span, Time};
 use sim_engine::NodeNo;
-use sim_node::{Body, Flags, MessageType};
+use sim_node::{Body, COUNTERS, Flags, MessageType};
 use sim_runner::{Finished, Options, Silence};
 use sim_scenario::plan::Plan;
 
@@ -137,7 +137,7 @@ impl MessageRecord {
 
         MessageRecord {
             id: message.id,
-            kind: message.kind.counter_name().to_uppercase(),
+            kind: COUNTERS[message.body.type_number(message.kind)].to_uppercase(),
             from: message.from.0,
             to: message.to.0,
             sent: message.sent.0,
@@ -165,6 +165,9 @@ fn describe_purpose(message: &BusMessage, names: &PeerNames<'_>) -> Vec<String> 
         )),
         (MessageType::AuthRequest, _) => {
             Some(format!("{sender} requests a vote in epoch {current_epoch}."))
+        }
+        (_, Body::Nack { epoch, .. }) => {
+            Some(format!("{sender} denies its vote in epoch {epoch}."))
         }
         (MessageType::AuthAck, _) => Some(format!("{sender} grants its vote.")),
         (MessageType::MfStart, _) => Some(format!("{sender} requests a manual failover.")),

@@ -46,7 +46,7 @@ impl TriggerTracker {
 
     /// Returns the trigger of a message that `node` sends now.
     pub(super) fn send(&mut self, node: NodeNo, link: LinkId, kind: MessageType) -> Trigger {
-        use MessageType::{AuthAck, AuthRequest, Meet, MfStart, Ping, Pong, Update};
+        use MessageType::{AuthAck, AuthRequest, Meet, MfStart, Module, Ping, Pong, Update};
 
         match self.last_input.get(&node) {
             Some(&LastInput::NewLink(opened, previous))
@@ -59,7 +59,7 @@ impl TriggerTracker {
                 let is_response = match (request.borrow().kind, kind) {
                     // A PONG that a node broadcasts takes its outbound link instead.
                     (Ping | Meet, Pong) | (MfStart, Ping) => *read_on == link,
-                    (AuthRequest, AuthAck) | (_, Update) => true,
+                    (AuthRequest, AuthAck | Module) | (_, Update) => true,
                     _ => false,
                 };
                 if is_response { Trigger::Request(Rc::clone(request)) } else { Trigger::Initiative }

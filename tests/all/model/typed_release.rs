@@ -46,10 +46,10 @@ fn upgrading_mixing_or_resharding_an_approximated_series_gives_a_note() {
     for (version, step, tables, operation, series) in [
         ("8.4", "upgrade 7000 to 8.6", "", "an upgrade", "Redis 8.4"),
         ("8.2", "upgrade 7000 to 8.4.1", "", "an upgrade", "Redis 8.4"),
-        ("8.10", "upgrade 7000 to 8.12", BUS_WAIVER, "an upgrade", "Redis 8.12"),
+        ("8.12", "upgrade 7000 to 8.14", "", "an upgrade", "Redis 8.14"),
         ("6.0", "upgrade 7000 to 6.2", "", "an upgrade", "Redis 6.0"),
         ("8.4", "ping", &member("8.6"), "a mixed cluster", "Redis 8.4"),
-        ("9.1", "ping", &member("9.2"), "a mixed cluster", "Valkey 9.2"),
+        ("9.2", "ping", &member("9.3"), "a mixed cluster", "Valkey 9.3"),
         ("8.4", RESHARD, "", "a slot migration", "Redis 8.4"),
         ("8.4", setslot, "", "a slot migration", "Redis 8.4"),
     ] {
@@ -63,6 +63,8 @@ fn upgrading_mixing_or_resharding_an_approximated_series_gives_a_note() {
         ("8.4", "ping", &*member("8.4.1")),
         ("8.4", RESHARD, "test.unmodelled = ['version']"),
         ("8.6", RESHARD, ""),
+        ("8.10", "upgrade 7000 to 8.12", ""),
+        ("9.1", "upgrade 7000 to 9.2", ""),
         ("valkey-8.0.2", "upgrade 7000 to 9.0", ""),
     ] {
         assert_eq!(notes(version, step, tables), [""; 0], "{version}: {step}");
@@ -70,26 +72,38 @@ fn upgrading_mixing_or_resharding_an_approximated_series_gives_a_note() {
 }
 
 #[test]
-fn an_upgrade_to_redis_8_12_names_the_directive_that_it_needs() {
+fn an_upgrade_to_redis_8_12_starts_only_with_tls_or_the_waiver() {
+    const UPGRADE: &str = "upgrade 7000 to 8.12', 'restart 7000";
     let other_node = format!("node = [{{ port = 7001, member = true, {BUS_WAIVER} }}]");
-    for (version, step, tables, has_note) in [
-        ("7.4", "upgrade 7000 to 8.12", "", true),
-        ("8.10", "upgrade all to redis-9.0", "", true),
-        ("8.10", "upgrade 7000 to 8.12", &other_node, true),
-        ("8.10", "upgrade 7001 to 8.12", &other_node, false),
-        ("8.10", "upgrade all to 8.12", BUS_WAIVER, false),
-        ("7.4", "upgrade 7000 to 8.10", "", false),
-        ("7.2", "upgrade 7000 to valkey-9.2", "", false),
+    let conf = |line| format!(r#"redis-conf = "{line}\n""#);
+    let configured = "upgrade 7000 to 8.12', 'configure 7000 cluster-bus-port-protected-mode no', \
+        'restart 7000";
+    for (version, step, tables, starts) in [
+        ("7.4", UPGRADE, "", false),
+        ("8.10", UPGRADE, "", false),
+        ("8.10", UPGRADE, &other_node, false),
+        ("8.10", UPGRADE, &conf("tls-cluster no"), false),
+        ("8.12", "restart 7000", "config.cluster-bus-port-protected-mode = true", false),
+        ("8.12", "restart 7000", "", true),
+        ("8.12", "on 7000 config rewrite', 'restart 7000", "", true),
+        ("8.10", UPGRADE, BUS_WAIVER, true),
+        ("7.4", configured, "", true),
+        ("7.4", UPGRADE, &conf("tls-cluster yes"), true),
+        ("8.2", UPGRADE, &conf("cluster-bus-port-protected-mode no"), true),
     ] {
-        let notes = notes(version, step, tables).concat();
-        let names_directive = notes.contains("`cluster-bus-port-protected-mode` is `no`");
-        assert_eq!(names_directive, has_note, "{step} {tables}");
+        let run = Project::with(&[("a.toml", &text(version, step, tables))]).sim("run a.toml");
+        let case = format!("{version}: {step} {tables}\n{}", run.stderr);
+        assert_eq!(run.code == Some(0), starts, "{case}");
+        assert_eq!(run.stderr.contains("tls-cluster is disabled"), !starts, "{case}");
     }
+}
 
-    let scenario = text("7.4", "upgrade 7000 to 8.12", "test.deny-warnings = true");
-    Project::with(&[("a.toml", &scenario)])
-        .sim("run a.toml")
-        .assert(0, &["note: since Redis 8.12"]);
+#[test]
+fn a_listed_redis_8_12_node_has_the_waiver() {
+    let scenario = "cluster.version = '8.12'
+        cluster.nodes = 'a0a0a0a0 127.0.0.1:7000@17000 master - 0 0 1 connected 0-16383'
+        script.steps = ['restart 7000', 'config get cluster-bus-port-protected-mode']";
+    Project::with(&[("a.toml", scenario)]).sim("run a.toml").assert(0, &[r#"2) "no""#]);
 }
 
 #[test]
@@ -145,5 +159,5 @@ fn the_list_of_versions_names_the_series_without_a_comparison() {
         rows.filter_map(|row| row.split(' ').next()).collect()
     };
     assert_eq!(names("not compared"), ["redis-8.4"]);
-    assert_eq!(names("compared with a real server").len(), 14);
+    assert_eq!(names("compared with a real server").len(), 16);
 }

@@ -6,7 +6,7 @@ use crate::support::project::Project;
 use crate::support::size::sample;
 
 /// Each consecutive pair of series that have real servers, and some common longer paths.
-pub(crate) const PATHS: [(&str, &str); 26] = [
+pub(crate) const PATHS: [(&str, &str); 30] = [
     ("6.2.14", "redis-7.0"),
     ("redis-7.0", "redis-7.2"),
     ("redis-7.2", "redis-7.4"),
@@ -18,6 +18,8 @@ pub(crate) const PATHS: [(&str, &str); 26] = [
     ("redis-8.6", "redis-8.8"),
     ("redis-8.6", "redis-8.10"),
     ("redis-8.8", "redis-8.10"),
+    ("redis-8.2", "redis-8.12"),
+    ("redis-8.10", "redis-8.12"),
     ("redis-7.2", "valkey-7.2"),
     ("redis-7.2", "valkey-8.0"),
     ("redis-7.2", "valkey-8.1"),
@@ -27,6 +29,8 @@ pub(crate) const PATHS: [(&str, &str); 26] = [
     ("valkey-8.1", "valkey-9.0"),
     ("valkey-8.1", "valkey-9.1"),
     ("valkey-9.0", "valkey-9.1"),
+    ("valkey-8.1", "valkey-9.2"),
+    ("valkey-9.1", "valkey-9.2"),
     ("6.2.14", "valkey-9.1"),
     ("redis-7.0", "valkey-9.1"),
     ("redis-7.2", "valkey-9.1"),
@@ -64,8 +68,14 @@ pub(crate) fn outcomes(
 
 fn outcome(from: &str, to: &str, settings: &str, options: &str) -> &'static str {
     let stages = STAGES.map(|(steps, _)| format!("'{}',", steps.replace("; ", "', '"))).join("\n");
+    // The manual states that Redis 8.12 needs this directive.
+    let waiver = if to == "redis-8.12" {
+        "'configure 7000-7005 cluster-bus-port-protected-mode no',"
+    } else {
+        ""
+    };
     let text = format!(
-        "script.steps = ['wait 10s', 'upgrade 7000-7005 to {to}', {stages}]
+        "script.steps = ['wait 10s', 'upgrade 7000-7005 to {to}', {waiver} {stages}]
          cluster = {{ masters = 3, replicas-per-master = 1, formed = true, version = '{from}' }}
          {settings}"
     );

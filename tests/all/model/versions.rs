@@ -303,7 +303,7 @@ fn each_rule_has_its_documented_effect() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Proposed fixes that are not in any released version, each paired with the scenario that it
+/// Fixes that were proposed before any release had them, each paired with the scenario that it
 /// fixes.
 const PROPOSED_FIXES: &[(Rule, &str)] = &[
     (Rule::ReconnectOnPingTimeout, "found/rebooted_master_stays_failed"),

@@ -44,17 +44,15 @@ script.steps = ['expect on 7000 ping = PONG']";
 
 #[test]
 #[ignore = "real servers"]
-fn only_the_program_that_needs_the_option_gets_it() {
+fn an_upgrade_does_not_add_the_option() {
     let project = project(
         "cluster = { masters = 1, formed = true }
         script.steps = [
             'upgrade 7000 to 8.12', 'restart 7000', 'expect on 7000 ping = PONG',
-            'upgrade 7000 to 8.10', 'restart 7000', 'expect on 7000 ping = PONG',
         ]",
     );
-    project
-        .sim("run a.toml --server ./open --server 8.12=./protected")
-        .assert(0, &["The run sets that"]);
+    let refused = project.sim("run a.toml --server ./open --server 8.12=./protected");
+    assert!(refused.code != Some(0) && refused.stderr.contains(REFUSAL), "{}", refused.stderr);
     project
         .sim("run a.toml --server ./open --server 8.12=./open")
         .assert(0, &[])

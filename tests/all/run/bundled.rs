@@ -87,6 +87,19 @@ fn findings_are_short_and_end_in_a_violation() {
     }
 }
 
+/// A failure of any other snapshot would come with a hint that the model has changed since.
+/// `sim test --update=force` stores the current revision.
+#[test]
+fn the_snapshots_of_scenarios_have_the_current_model_revision() {
+    let revision = format!("model_revision: {}\n", sim_scenario::revision::MODEL_REVISION);
+    let mut snapshots = common::files_below("snapshots", "snap");
+    snapshots.retain(|(_, text)| text.starts_with("---\nsource: scenarios/"));
+    assert!(snapshots.len() > 300, "snapshots are missing");
+    for (path, text) in snapshots {
+        assert!(text.contains(&revision), "{}", path.display());
+    }
+}
+
 #[test]
 fn errors_stored_by_a_release_still_match() {
     sim_test(&["tests/data/released_errors".to_owned()]).assert(0, &["6 passed"]);

@@ -304,11 +304,13 @@ mod tests {
             ("redis-8.2", "8.2.1 redis-8.1"),
             ("redis-8.6", "8.6 8.6.0 8.6.3"),
             ("redis-8.8", "8.8"),
-            ("redis-8.10", "8.10 8.12 redis-9"),
+            ("redis-8.10", "8.10 8.10.1"),
+            ("redis-8.12", "8.12 8.14 redis-9"),
             ("valkey-7.2", "valkey-7.2.5 valkey-7.2.8"),
             ("valkey-8.0", "valkey-8.0.2"),
             ("valkey-9.0", "9.0 9.0.5"),
-            ("valkey-9.1", "9.1.0 valkey-10"),
+            ("valkey-9.1", "9.1.0"),
+            ("valkey-9.2", "9.2 9.2.0 valkey-10"),
         ] {
             for text in spellings.split(' ') {
                 let resolved = Version::resolve(text).unwrap();
@@ -356,8 +358,8 @@ mod tests {
         for text in ["redis-8.4", "8.4.0", "8.4.2"] {
             assert!(note(text).ends_with("Redis 8.4.0 that was not compared with a real server"));
         }
-        assert!(note("8.12").contains("is not modelled; using the nearest model, `redis-8.10`"));
-        assert!(note("8.12").ends_with("Later changes are not simulated"));
+        assert!(note("8.14").contains("is not modelled; using the nearest model, `redis-8.12`"));
+        assert!(note("8.14").ends_with("Later changes are not simulated"));
     }
 
     #[test]

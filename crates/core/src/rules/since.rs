@@ -164,7 +164,7 @@ mod tests {
             &[(Since::redis(7, 0), 1), (Since::redis_only(7, 2), 2), (Since::valkey(9, 0), 3)],
         );
         let releases = crate::rules::Version::ALL.map(|(_, version)| version.release());
-        assert_eq!(releases.map(|release| TABLE.get(release)), [0, 1, 2, 2, 2, 2, 1, 3]);
+        assert_eq!(releases.map(|release| TABLE.get(release)), [0, 1, 2, 2, 2, 2, 2, 1, 3, 3]);
         assert!(
             releases
                 .iter()

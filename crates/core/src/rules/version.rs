@@ -147,7 +147,8 @@ rules! {
     ReconnectionsAreThrottled = "throttle-reconnections", Valkey(9.., ..),
         "beyond a budget that grows with the cluster, a peer without an inbound link is redialled \
             only 20 times per node timeout, which delays the detection of a crash";
-    ReconnectOnPingTimeout = "reconnect-on-ping-timeout" | "lost-pings-are-given-up", NO_RELEASE,
+    ReconnectOnPingTimeout = "reconnect-on-ping-timeout" | "lost-pings-are-given-up",
+        Valkey(9, 2.., _),
         "a bus link is reconnected when a ping goes unanswered for the node timeout, even if \
             the peer's own pings still arrive";
     MonotonicClock = "monotonic-clock" | "clocks-are-steady", NO_RELEASE,
@@ -179,13 +180,13 @@ rules! {
     BestReplicaForcesVotes = "best-replica-forces-votes", Valkey(9, 1.., _),
         "if every replica reports the master as failed, the best-ranked one also gets votes \
             from masters that have not marked it as FAIL";
-    ClearMasterFailFlag = "clear-master-fail-flag" | "failure-marks-end", NO_RELEASE,
+    ClearMasterFailFlag = "clear-master-fail-flag" | "failure-marks-end", Valkey(9, 2.., _),
         "a replica stops reporting its master as failed once the master recovers or is replaced";
     ResetElectionState = "reset-election-state" | "elections-restart",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "a replica resets an election that it has won or can no longer win, so a new one can \
             start immediately";
-    IgnoreUnrequestedVotes = "ignore-unrequested-votes" | "votes-need-a-request", NO_RELEASE,
+    IgnoreUnrequestedVotes = "ignore-unrequested-votes" | "votes-need-a-request", Valkey(9, 2.., _),
         "a replica ignores votes until it has requested them, so votes from an abandoned \
             election do not count";
     ResendVoteRequests = "resend-vote-requests" | "requests-are-repeated", NO_RELEASE,
@@ -317,7 +318,8 @@ rules! {
     RejectSetslotToReplica = "reject-setslot-to-replica" | "slots-go-to-masters",
         Redis(7.., ..) | Valkey(..),
         "CLUSTER SETSLOT refuses to assign a slot to a replica";
-    RejectAddslotsOnReplica = "reject-addslots-on-replica" | "replicas-change-no-slots", NO_RELEASE,
+    RejectAddslotsOnReplica = "reject-addslots-on-replica" | "replicas-change-no-slots",
+        Valkey(9, 2.., _),
         "a replica rejects CLUSTER ADDSLOTS and DELSLOTS";
     NewOwnersTakeAnEpoch = "new-owners-take-an-epoch", RETIRED, "retired; has no effect";
     DemoteOnLastSetslot = "demote-on-last-setslot" | "last-slot-makes-a-replica",
@@ -326,7 +328,7 @@ rules! {
     ReplicasFollowMasters = "replicas-follow-masters", Redis(7.., ..) | Valkey(..),
         "a replica of a replica reconfigures itself to replicate the master directly";
     RepointOnMasterDemotion = "repoint-on-master-demotion" | "replicas-follow-at-once",
-        Valkey(8.., ..),
+        Redis(8, 12.., _) | Valkey(8.., ..),
         "a replica switches to the new master as soon as its own master announces that it has \
             become a replica";
     ReplicaIgnoresSavedEpoch = "replica-ignores-saved-epoch" | "replicas-load-no-epoch",
@@ -375,7 +377,7 @@ rules! {
         NO_RELEASE,
         "a restarted master with replicas waits long enough for one of them to fail over";
     TrustGossipInMeet = "trust-gossip-in-meet" | "meetings-introduce-others",
-        Valkey(8, 1.., _) | Valkey(9.., ..),
+        Valkey(8, 1.., _) | Valkey(9, ..=1, _),
         "a node that receives a MEET immediately adds the nodes in its gossip section, including failed ones";
     RetryMeet = "retry-meet" | "meetings-are-repeated",
         Valkey(8, 1.., _) | Valkey(9.., ..),
@@ -402,7 +404,7 @@ rules! {
         "every node has a shard ID, which replicas inherit from their master and which is \
             announced on the bus";
     ResetOffsetOnShardChange = "reset-offset-on-shard-change" | "other-shards-start-empty",
-        Valkey(8.., ..),
+        Redis(8, 12.., _) | Valkey(8.., ..),
         "a replica that moves from another shard counts as empty until it has fully synced \
             with its new master";
     NoSlotClaimsWithoutPeers = "no-slot-claims-without-peers" | "lone-nodes-claim-no-slots",
@@ -414,6 +416,54 @@ rules! {
     PromotionVerifiesKeys = "promotion-verifies-keys", Valkey(9.., ..),
         "a promoted replica checks its keys as it would at startup: it deletes those in slots \
             that another node owns, and claims unassigned slots that have keys";
+
+    // Redis 8.12.
+    DropOutdatedDemotion = "drop-outdated-demotion", Redis(8, 12.., _),
+        "a master's announcement that it is now a replica is ignored if that master has since \
+            announced a higher config epoch";
+    ResetDataAgeOnShardChange = "reset-data-age-on-shard-change", Redis(8, 12.., _),
+        "a replica that moves from another shard fails the replica validity check until it has \
+            synced with its new master";
+    SoftLimitCoversBacklog = "soft-limit-covers-backlog", Redis(8, 12.., _),
+        "the soft limit of a replica's output buffer is at least `repl-backlog-size`";
+    FailImportOnRefusedWrite = "fail-import-on-refused-write", Redis(8, 12.., _),
+        "an atomic import fails instead of losing keys if the destination refuses a write, and is \
+            retried once `min-replicas-to-write` is met";
+
+    // Valkey 9.2.
+    AbortElectionOnNack = "abort-election-on-nack", Valkey(9, 2.., _),
+        "a master that denies a vote replies with a NACK, and a replica that can no longer reach \
+            a quorum starts a new election immediately";
+    ForcedVotesExpire = "forced-votes-expire", Valkey(9, 2.., _),
+        "with `best-replica-forces-votes`, votes are only forced for two node timeouts after the \
+            master was marked as FAIL";
+    BumpEpochOnTie = "bump-epoch-on-tie", Valkey(9, 2.., _),
+        "CLUSTER BUMPEPOCH, a takeover and an import take a new config epoch if another node has \
+            the same or a higher one";
+    RejectReplicaCycles = "reject-replica-cycles", Valkey(9, 2.., _),
+        "a node ignores a peer's new master if that would make nodes replicate each other, and \
+            does not start with such a cycle in nodes.conf";
+    FollowClaimWithoutMaster = "follow-claim-without-master", Valkey(9, 2.., _),
+        "a replica whose master is unknown follows a node that claims an unassigned slot, instead \
+            of crashing";
+    GrantSlotsOnlyToTarget = "grant-slots-only-to-target", Valkey(9, 2.., _),
+        "with `granted-slots-ignore-epochs`, only the target of the migration can claim the slots \
+            with a lower config epoch";
+    SetslotInMultiDoesNotWait = "setslot-in-multi-does-not-wait", Valkey(9, 2.., _),
+        "with `setslot-waits-for-replicas`, SETSLOT in a transaction runs immediately instead of \
+            crashing the master";
+    ShutdownFailoverSkipsNofailover = "shutdown-failover-skips-nofailover", Valkey(9, 2.., _),
+        "a failover on shutdown does not promote a replica with `cluster-replica-no-failover yes`";
+    SaveGossipedAddress = "save-gossiped-address", Valkey(9, 2.., _),
+        "a peer's new address is saved to nodes.conf as soon as it is learned through gossip";
+    ApplyClusterSettingsAtOnce = "apply-cluster-settings-at-once", Valkey(9, 2.., _),
+        "CONFIG SET of `cluster-require-full-coverage` updates the cluster state, and allowing \
+            failovers starts one, without waiting for the cron";
+    ImportEndsDuringPause = "import-ends-during-pause", Valkey(9, 2.., _),
+        "the target of an atomic migration does not crash if the migration ends while its writes \
+            are paused";
+    ReadPeersBeforeClients = "read-peers-before-clients", Valkey(9, 2.., _),
+        "after a stall, a node reads its open bus and replication links before its clients";
 }
 
 impl Rule {
@@ -466,6 +516,8 @@ impl Rule {
                 | Rule::ShutdownWaitsForReplicas
                 | Rule::BroadcastRoleChange
                 | Rule::ShardIds
+                | Rule::ApplyClusterSettingsAtOnce
+                | Rule::ReadPeersBeforeClients
                 | Rule::SetslotWaitsForReplicas
                 // Without this rule, no resharding step waits for replicas.
                 | Rule::ReplicateSetslot
@@ -521,15 +573,17 @@ const _: () = assert!(Rule::ALL.len() <= u128::BITS as usize);
 
 impl Version {
     /// The modelled versions and their canonical names.
-    pub const ALL: [(&str, Version); 8] = [
+    pub const ALL: [(&str, Version); 10] = [
         ("6.2.3", Version::new(Redis(6, 2, 3))),
         ("redis-7.0", Version::new(Redis(7, 0, 15))),
         ("redis-7.2", Version::new(Redis(7, 2, 11))),
         ("redis-7.4", Version::new(Redis(7, 4, 7))),
         ("redis-8.2", Version::new(Redis(8, 2, 3))),
         ("redis-8.10", Version::new(Redis(8, 10, 2))),
+        ("redis-8.12", Version::new(Redis(8, 12, 2))),
         ("valkey-8.1", Version::new(Valkey(8, 1, 8))),
         ("valkey-9.1", Version::new(Valkey(9, 1, 2))),
+        ("valkey-9.2", Version::new(Valkey(9, 2, 2))),
     ];
 
     /// The series between those of [`Version::ALL`]. They are simulated in the same way, but
@@ -654,6 +708,8 @@ impl Version {
             | Rule::TransferSlotsOnDemotion.bit()
             | Rule::KeepSlotsOnDemotion.bit()
             | Rule::IgnoreStaleDemotion.bit()
+            | Rule::DropOutdatedDemotion.bit()
+            | Rule::ResetDataAgeOnShardChange.bit()
             | Rule::StaggerElectionsByShard.bit()
             | Rule::FollowOnlyWithinShard.bit()
             | Rule::EmptyShardFollowsFailover.bit()
@@ -768,7 +824,7 @@ mod tests {
         assert_eq!(name(Redis(8, 4, 1)), "redis-8.4");
         assert_eq!(name(Redis(8, 6, 0)), "redis-8.6");
         assert_eq!(name(Valkey(7, 2, 8)), "valkey-7.2");
-        assert_eq!(name(Valkey(10, 0, 0)), "valkey-9.1");
+        assert_eq!(name(Valkey(10, 0, 0)), "valkey-9.2");
     }
 
     #[test]

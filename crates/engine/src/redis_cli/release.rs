@@ -13,6 +13,8 @@ const REMOVES_UNREACHABLE: ByRelease<bool> = ByRelease(
 );
 /// `reshard` and `rebalance` plan slot ranges, and can migrate them atomically.
 pub(super) const MOVES_SLOT_RANGES: Since = Since::valkey(9, 1);
+/// A range that cannot be moved ends the command with status 1. valkey-cli 9.1 exits with 0.
+pub(super) const FAILS_WITH_SLOT_RANGE: Since = Since::valkey(9, 2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct CliRelease(pub(super) Release);

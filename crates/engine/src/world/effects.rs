@@ -290,7 +290,9 @@ impl<P: Program> World<P> {
 
     #[inline(always)]
     pub(super) fn count_sent(&mut self, packet: &Packet) {
-        self.stats.sent[packet.kind as usize] += 1;
+        // The JSON report has always counted a sharded PUBLISH as `module`.
+        let is_nack = matches!(packet.body, sim_node::Body::Nack { .. });
+        self.stats.sent[if is_nack { packet.type_number() } else { packet.kind as usize }] += 1;
         self.stats.bytes += u64::from(packet.wire_bytes());
         self.stats.gossip_entries += packet.gossip.len() as u64;
     }

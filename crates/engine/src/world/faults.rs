@@ -86,10 +86,10 @@ impl<P: Program> World<P> {
             return Err(FaultError::NotPaused(self.status(node)));
         }
         self.begin_fault(&Fault::Resume(node));
-        let release = self.machines[node.index()].setup.config.version.release();
+        let version = self.machines[node.index()].setup.config.version;
         if let Some(running) = &mut self.machines[node.index()].running {
             running.paused = false;
-            running.sort_by_connection(&self.network, release);
+            running.sort_by_connection(&self.network, version);
         }
         self.wake(node);
         Ok(())

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::network::Network;
 use crate::network::message::{LinkKind, Message};
 use crate::world::machine::{ProcessInput, RunningProcess};
-use sim_core::{Release, Since};
+use sim_core::{Rule, Since, Version};
 use sim_node::LinkId;
 
 /// Redis 6.2 frees a disconnected client only at the end of the event loop iteration.
@@ -16,6 +16,8 @@ const FREES_CLIENTS_IMMEDIATELY: Since = Since::redis(7, 0);
 /// The parts of the first two event loop iterations after SIGCONT, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ReadPhase {
+    /// Valkey 9.2 starts the first iteration with its open bus and replication links.
+    PeerLinks,
     /// The first iteration reads the open connections, and only accepts the new ones.
     OpenConnections,
     /// A client socket is read once per iteration, so the second finds the EOF behind a replica's
@@ -40,7 +42,8 @@ struct ReadRank {
 struct InputRanker<'a> {
     network: &'a Network,
     replica_eof_phase: ReadPhase,
-    /// Whether the first new connection was to the bus port.
+    reads_peers_first: bool,
+    /// Whether the new connections to the bus port are read first.
     bus_is_first: Option<bool>,
     link_ranks: BTreeMap<LinkId, ReadRank>,
     /// The links on which a replica has sent data.
@@ -48,8 +51,9 @@ struct InputRanker<'a> {
 }
 
 impl<'a> InputRanker<'a> {
-    fn new(network: &'a Network, release: Release) -> InputRanker<'a> {
-        let replica_eof_phase = if FREES_CLIENTS_IMMEDIATELY.is_in(release) {
+    fn new(network: &'a Network, version: Version) -> InputRanker<'a> {
+        let reads_peers_first = version.has(Rule::ReadPeersBeforeClients);
+        let replica_eof_phase = if FREES_CLIENTS_IMMEDIATELY.is_in(version.release()) {
             ReadPhase::SecondRead
         } else {
             ReadPhase::BeforeSleep
@@ -57,7 +61,8 @@ impl<'a> InputRanker<'a> {
         InputRanker {
             network,
             replica_eof_phase,
-            bus_is_first: None,
+            reads_peers_first,
+            bus_is_first: reads_peers_first.then_some(true),
             link_ranks: BTreeMap::new(),
             replica_links: BTreeSet::new(),
         }
@@ -75,6 +80,7 @@ impl<'a> InputRanker<'a> {
         // The inputs of a link share the rank of the first, so that they are read together.
         let phase = match input {
             ProcessInput::Message(_, Message::Established) => self.accept_phase(link),
+            _ if self.reads_peers_first && self.is_peer_link(link) => ReadPhase::PeerLinks,
             _ => ReadPhase::OpenConnections,
         };
         let link_rank = *self.link_ranks.entry(link).or_insert(ReadRank { phase, position });
@@ -93,6 +99,10 @@ impl<'a> InputRanker<'a> {
         link_rank
     }
 
+    fn is_peer_link(&self, link: LinkId) -> bool {
+        matches!(self.network.connection(link).kind, LinkKind::Bus(_) | LinkKind::Replication)
+    }
+
     /// Assigns a new connection to the phase of its listener.
     fn accept_phase(&mut self, link: LinkId) -> ReadPhase {
         let is_bus = matches!(self.network.connection(link).kind, LinkKind::Bus(_));
@@ -104,8 +114,8 @@ impl<'a> InputRanker<'a> {
 impl<P> RunningProcess<P> {
     /// Sorts the inbox by phase. Within a phase, the process reads one connection at a time,
     /// starting with the one that received data first.
-    pub(super) fn sort_by_connection(&mut self, network: &Network, release: Release) {
-        let mut ranker = InputRanker::new(network, release);
+    pub(super) fn sort_by_connection(&mut self, network: &Network, version: Version) {
+        let mut ranker = InputRanker::new(network, version);
         let mut ranked = Vec::new();
         for (position, pending) in self.inbox.drain(..).enumerate() {
             let rank = ranker.rank(&pending.input, position);
@@ -128,7 +138,7 @@ mod tests {
     #[test]
     fn only_an_eof_behind_replica_data_is_postponed() {
         let network = Network::new(NetworkConfig::default(), Seed(1), []);
-        let mut ranker = InputRanker::new(&network, Config::default().version.release());
+        let mut ranker = InputRanker::new(&network, Config::default().version);
         let replica = LinkId(1);
         let client = LinkId(3);
         let ack = Message::Replication(Box::new(ReplMessage::Newline));

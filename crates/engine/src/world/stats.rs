@@ -1,7 +1,7 @@
 //! Counters for a simulation run.
 
 use sim_core::Time;
-use sim_node::MessageType;
+use sim_node::COUNTERS;
 
 /// Event and traffic counts. Wall-clock time is not included, so callers must measure it
 /// themselves.
@@ -15,7 +15,7 @@ pub struct Stats {
     pub ticks: u64,
     /// The number of bus packets sent, indexed by message type.
     #[doc(hidden)]
-    pub sent: [u64; MessageType::COUNT],
+    pub sent: [u64; COUNTERS.len()],
     /// The number of bus packets read by their receiver.
     pub delivered: u64,
     /// The number of bus packets dropped.

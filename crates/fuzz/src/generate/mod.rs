@@ -40,6 +40,8 @@ use crate::generate::restarts::Upgrade;
 use crate::generate::schedule::{ScheduleBuilder, TimeScale};
 use crate::profile::Profile;
 use sim_core::{RngPurpose, Seed, SharedSort, SmallRngStream, Version};
+use sim_node::config::{BUS_PROTECTION, Config};
+use sim_node::config_file::ConfigEdit;
 use sim_scenario::step::Step;
 use sim_scenario::{Located, WorkloadTable};
 
@@ -109,7 +111,12 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     if let Some(upgrade) = upgrade {
         initial_version = Some(upgrade.from);
         if let Some(new_version) = Version::named(upgrade.to) {
-            steps.insert(0, Step::Upgrade(nodes.numbers(&nodes.all()), new_version).into());
+            let all = nodes.numbers(&nodes.all());
+            if Config::for_version(new_version).has_unmet_bus_protection() {
+                let waiver = ConfigEdit::new(BUS_PROTECTION, "no");
+                steps.insert(0, Step::Configure(all.clone(), waiver).into());
+            }
+            steps.insert(0, Step::Upgrade(all, new_version).into());
         }
     }
 

@@ -16,6 +16,11 @@ pub(super) struct Upgrade {
 /// Valkey cannot load RDB files written by Redis 7.4 or later.
 const RDB_INCOMPATIBLE_WITH_VALKEY: Since = Since::redis(7, 4);
 
+/// The versions at the other end of an upgrade. A stored campaign identifies a test case by its
+/// seed, so this list must not grow.
+const OTHER_VERSIONS: [&str; 7] =
+    ["6.2.3", "redis-7.0", "redis-7.2", "redis-8.2", "redis-8.10", "valkey-8.1", "valkey-9.1"];
+
 impl Upgrade {
     /// Returns the possible upgrades from `version`. For the newest version, returns the upgrades
     /// from older versions instead.
@@ -25,9 +30,7 @@ impl Upgrade {
             return Vec::new();
         };
 
-        // A stored campaign identifies a test case by its seed, so this list must not grow.
-        let names = Version::ALL.map(|(name, _)| name);
-        let others = names.into_iter().filter(|&name| name != "redis-7.4");
+        let others = OTHER_VERSIONS.into_iter();
         let mut upgrades = Vec::from_iter(others.clone().map(|to| Upgrade { from: version, to }));
         upgrades.retain(Upgrade::is_possible);
         if upgrades.is_empty() {

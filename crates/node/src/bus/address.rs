@@ -91,6 +91,7 @@ impl Bus {
     pub(crate) fn sync_announcements(&mut self, ctx: &mut BusCtx<'_>, old: &Config) {
         self.sync_announced_ip(ctx);
         later::sync_announced_names(self, ctx.config);
+        later::apply_changed_settings(self, old, ctx.config);
         if announced_endpoint(old) != announced_endpoint(ctx.config) {
             self.apply_configured_ports(ctx);
         }

@@ -40,7 +40,8 @@ impl Bus {
         if todo.any(Todo::MANUAL_FAILOVER) && !self.is_master() {
             self.manual_failover_step(ctx);
             self.failover_step(ctx);
-        } else if todo.any(Todo::FAILOVER) {
+        } else if (todo | self.todo).any(Todo::FAILOVER) {
+            // The state update may just have abandoned an election.
             self.failover_step(ctx);
         }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write as _};
 
-use crate::wire::packet::{MessageType, Packet};
+use crate::wire::packet::{Body, Packet};
 use sim_core::Since;
 
 pub(super) const COUNTS_BYTES: Since = Since::valkey(9, 1);
@@ -26,7 +26,7 @@ impl ByteCounts {
     pub(super) fn add(&mut self, packet: &Packet) {
         let bytes = u64::from(packet.wire_bytes());
         self.total += bytes;
-        if matches!(packet.kind, MessageType::Publish | MessageType::Module) {
+        if matches!(packet.body, Body::Publish { .. }) {
             self.pubsub += bytes;
         }
     }

@@ -31,6 +31,8 @@ pub(crate) enum Decision {
     InvalidateData,
     /// Treat the dataset of this demoted master as synced.
     MarkDataSynced,
+    /// Makes the replica count as never having been connected to its master.
+    ForgetLastContact,
     /// Delete all keys.
     FlushKeys,
     /// Overwrite the RDB file after a flush, as FLUSHALL does.

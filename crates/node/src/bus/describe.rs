@@ -14,6 +14,15 @@ const SHOWS_FAILED_NODES: Since = Since::valkey(9, 0);
 const SHOWS_BUFFER_LIMIT: Since = Since::redis(7, 0);
 const SHOWS_SLOT_MIGRATIONS: Since = Since::redis(8, 4);
 
+const SHOWS_SAVES_AND_IO: Since = Since::valkey(9, 2);
+const IO_COUNTERS: [&str; 6] = [
+    "total_cluster_links_established_inbound",
+    "total_cluster_links_established_outbound",
+    "cluster_io_threaded_reads_processed",
+    "cluster_io_threaded_writes_processed",
+    "cluster_io_threaded_accepts_processed",
+    "cluster_io_main_thread_fallbacks",
+];
 const SLOT_MIGRATION_COUNTERS: [&str; 7] = [
     "active_tasks",
     "active_trim_running",
@@ -81,6 +90,9 @@ impl Bus {
         write!(out, "cluster_size:{}\r\n", self.size)?;
         write!(out, "cluster_current_epoch:{}\r\n", self.current_epoch)?;
         write!(out, "cluster_my_epoch:{}\r\n", self.displayed_epoch(self.myself))?;
+        if SHOWS_SAVES_AND_IO.is_in(release) {
+            out.write_str("cluster_config_save_status:ok\r\ncluster_config_last_save_time:0\r\n")?;
+        }
 
         write_counters(out, "sent", &self.messages_sent)?;
         write_counters(out, "received", &self.messages_received)?;
@@ -91,6 +103,11 @@ impl Bus {
         // The remaining counters are not modelled and are always zero.
         if SHOWS_BUFFER_LIMIT.is_in(release) {
             out.write_str("total_cluster_links_buffer_limit_exceeded:0\r\n")?;
+        }
+        if SHOWS_SAVES_AND_IO.is_in(release) {
+            for counter in IO_COUNTERS {
+                write!(out, "{counter}:0\r\n")?;
+            }
         }
         if SHOWS_SLOT_MIGRATIONS.is_in(release) {
             for counter in SLOT_MIGRATION_COUNTERS {

@@ -55,8 +55,9 @@ impl Bus {
     /// Takes a new config epoch without an election, unless this node already has the highest one.
     /// Returns true if the epoch changed (`clusterBumpConfigEpochWithoutConsensus`, §2.8.2).
     pub(crate) fn bump_epoch_without_consensus(&mut self, ctx: &mut BusCtx<'_>) -> bool {
+        let is_overtaken = later::catch_up_with_peer_epochs(self, ctx);
         let my_epoch = self.table.peer(self.myself).config_epoch;
-        let is_highest = my_epoch != Epoch(0) && my_epoch == self.max_epoch();
+        let is_highest = my_epoch != Epoch(0) && my_epoch == self.max_epoch() && !is_overtaken;
         if is_highest || proposed::awaits_replica_election(self, ctx) {
             return false;
         }

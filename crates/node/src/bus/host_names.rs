@@ -1,5 +1,6 @@
 //! Announced node names: the hostname for clients (since Redis 7.0), the human-readable name for
-//! logs (since Redis 7.2) and the availability zone (since Valkey 9.1).
+//! logs (since Redis 7.2) and the availability zone (since Valkey 9.1). The replica priority (since
+//! Valkey 9.2) is announced in the same way.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -20,6 +21,9 @@ const HAS_HOST_NAMES: Since = Since::redis(7, 0);
 const SAVES_CHANGED_NAMES: Since = Since::redis(7, 2);
 const ANNOUNCES_ZONES: Since = Since::valkey(9, 1);
 const ANNOUNCES_CLIENT_IPS: Since = Since::valkey(8, 0);
+const ANNOUNCES_PRIORITY: Since = Since::valkey(9, 2);
+/// An extension whose value `nodes.conf` could not hold is ignored.
+const CHECKS_EXTENSIONS: Since = Since::valkey(9, 2);
 const CHECKS_AUXILIARY_FIELDS: Since = Since::redis(7, 2);
 
 /// The announced names of each node. Nodes without names have no entry.
@@ -38,6 +42,11 @@ impl Bus {
     pub(crate) fn availability_zone(&self, ix: PeerIx) -> Option<&str> {
         let zone = self.names_of(ix).map(|names| names.zone.as_str());
         zone.filter(|zone| !zone.is_empty() && ANNOUNCES_ZONES.is_in(self.rules.version.release()))
+    }
+
+    /// Returns a node's `cluster-replica-priority`.
+    pub(super) fn replica_priority(&self, ix: PeerIx) -> u32 {
+        self.names_of(ix).map_or(0, |names| names.replica_priority)
     }
 
     pub(super) fn has_names(&self) -> bool {
@@ -61,6 +70,10 @@ impl Bus {
     /// Updates this node's names from the configuration.
     pub(super) fn sync_names(&mut self, config: &Config) {
         let (host, human, zone) = configured_names(config);
+        let is_same_priority = configured_priority(config) == self.replica_priority(self.myself);
+        if !is_same_priority {
+            self.todo.add(Todo::TELL_ALL);
+        }
         let is_same = match self.names_of(self.myself) {
             Some(names) => {
                 names.host == host && names.human_nodename == human && names.zone == zone
@@ -69,7 +82,7 @@ impl Bus {
             // about 100 ns when `memcmp` uses AVX-512.
             None => host.is_empty() && human.is_empty() && zone.is_empty(),
         };
-        if !is_same {
+        if !is_same || !is_same_priority {
             let names = AnnouncedNames::from_config(config).map(Arc::new);
             self.set_names(self.myself, names.as_ref());
         }
@@ -89,6 +102,7 @@ impl Bus {
         for field in addresses.flat_map(|address| address.split(',').skip(2)) {
             let is_valid = match field.split_once('=') {
                 Some(("availability-zone", _)) => ANNOUNCES_ZONES.is_in(release),
+                Some(("replica-priority", _)) => ANNOUNCES_PRIORITY.is_in(release),
                 Some(("client-ipv4", ip)) => {
                     ANNOUNCES_CLIENT_IPS.is_in(release) && ip.parse::<Ipv4Addr>().is_ok()
                 }
@@ -118,18 +132,29 @@ fn configured_names(config: &Config) -> (&str, &str, &str) {
     (given("cluster-announce-hostname"), given("cluster-announce-human-nodename"), zone)
 }
 
+fn configured_priority(config: &Config) -> u32 {
+    if !ANNOUNCES_PRIORITY.is_in(config.version.release()) {
+        return 0;
+    }
+    config.untyped.get("cluster-replica-priority").and_then(|text| text.parse().ok()).unwrap_or(0)
+}
+
 impl AnnouncedNames {
     /// Returns the configured names, or `None` if none is set.
     pub fn from_config(config: &Config) -> Option<AnnouncedNames> {
-        AnnouncedNames::if_any_set(configured_names(config))
+        AnnouncedNames::if_any_set(configured_names(config), configured_priority(config))
     }
 
-    fn if_any_set((host, human, zone): (&str, &str, &str)) -> Option<AnnouncedNames> {
+    fn if_any_set(
+        (host, human, zone): (&str, &str, &str),
+        replica_priority: u32,
+    ) -> Option<AnnouncedNames> {
         let is_named = !(host.is_empty() && human.is_empty() && zone.is_empty());
-        is_named.then(|| AnnouncedNames {
+        (is_named || replica_priority != 0).then(|| AnnouncedNames {
             host: host.to_owned(),
             human_nodename: human.to_owned(),
             zone: zone.to_owned(),
+            replica_priority,
             secret_as_client_ip: None,
         })
     }
@@ -141,12 +166,13 @@ impl AnnouncedNames {
             let mut fields = rest.split(' ').next()?.split(',').skip(1);
             let host = fields.next()?;
             let human = fields.clone().find_map(|field| field.strip_prefix("nodename="));
+            let priority = fields.clone().find_map(|field| field.strip_prefix("replica-priority="));
+            let priority = priority.and_then(|text| text.parse().ok()).unwrap_or(0);
             let zone = fields.find_map(|field| field.strip_prefix("availability-zone="));
-            let names = AnnouncedNames::if_any_set((
-                host,
-                human.unwrap_or_default(),
-                zone.unwrap_or_default(),
-            ))?;
+            let names = AnnouncedNames::if_any_set(
+                (host, human.unwrap_or_default(), zone.unwrap_or_default()),
+                priority,
+            )?;
             Some((id.parse().ok()?, Arc::new(names)))
         });
         names.collect()
@@ -161,7 +187,7 @@ impl Bus {
         let release = self.rules.version.release();
         let has_secret = packet.gossip.sender_capabilities.contains(Capabilities::INTERNAL_SECRET)
             && !packet.gossip.extensions.is_empty();
-        if has_secret && ANNOUNCES_CLIENT_IPS.is_in(release) {
+        if has_secret && ANNOUNCES_CLIENT_IPS.is_in(release) && !CHECKS_EXTENSIONS.is_in(release) {
             ctx.out.known_differences.note(KnownDifference::SecretParsedAsClientIp);
             let mut names = names.map(|names| AnnouncedNames::clone(names)).unwrap_or_default();
             names.secret_as_client_ip = Some(self.id_of(ctx.ids, sender).variant(0));
@@ -173,13 +199,14 @@ impl Bus {
             return;
         }
 
-        // An older release skips the extension that has the zone.
+        // An older release skips the extensions that have the zone and the priority.
         if let Some(names) = names
-            && !names.zone.is_empty()
-            && !ANNOUNCES_ZONES.is_in(release)
+            && (!names.zone.is_empty() || names.replica_priority != 0)
+            && !ANNOUNCES_PRIORITY.is_in(release)
         {
-            let known =
-                AnnouncedNames::if_any_set((&names.host, &names.human_nodename, "")).map(Arc::new);
+            let zone = if ANNOUNCES_ZONES.is_in(release) { names.zone.as_str() } else { "" };
+            let known = AnnouncedNames::if_any_set((&names.host, &names.human_nodename, zone), 0)
+                .map(Arc::new);
             self.set_names(sender, known.as_ref());
         } else {
             self.set_names(sender, names);

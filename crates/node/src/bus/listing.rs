@@ -174,6 +174,9 @@ impl Listing {
         // If auxiliary fields follow, the hostname keeps its position even when it is empty.
         if let Some(shards) = &self.shards {
             write!(out, ",{hostname}")?;
+            if let Some(priority @ 1..) = names.map(|names| names.replica_priority) {
+                write!(out, ",replica-priority={priority}")?;
+            }
             if let Some(names) = names
                 && !names.zone.is_empty()
             {

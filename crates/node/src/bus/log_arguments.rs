@@ -7,7 +7,7 @@ use crate::bus::election::CantFailoverReason;
 use crate::bus::{Bus, ShardId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use crate::wire::packet::{Epoch, Packet};
+use crate::wire::packet::{Epoch, NackReason, Packet};
 use sim_core::{Endpoint, Ids, Millis, NodeId, Release, Since, Slot};
 
 const NAME_DEFAULTS_TO_ADDRESS: Since = Since::valkey(9, 1);
@@ -42,7 +42,7 @@ macro_rules! impl_plain_argument {
 
 impl_plain_argument! {
     u16, u32, u64, &str, &Packet, CantFailoverReason, Endpoint, Epoch, Flags, IpAddr, Millis,
-    Option<PeerIx>, ShardId, Slot
+    NackReason, Option<PeerIx>, ShardId, Slot
 }
 
 impl LogArgument for NodeId {

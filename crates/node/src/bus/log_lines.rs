@@ -15,7 +15,7 @@ use crate::effect::Effect;
 use crate::logging::{DEMOTED_LEVEL, MASTER_TERM};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use crate::wire::packet::{Epoch, Packet};
+use crate::wire::packet::{Epoch, NackReason, Packet};
 use sim_core::text::{Level, Role, format_with};
 use sim_core::{Endpoint, Millis, NodeId, Release, Since, Slot};
 
@@ -25,6 +25,7 @@ const VALKEY_8: Since = Since::valkey(8, 0);
 const VALKEY_8_1: Since = Since::valkey(8, 1);
 const VALKEY_9: Since = Since::valkey(9, 0);
 const VALKEY_9_1: Since = Since::valkey(9, 1);
+const VALKEY_9_2: Since = Since::valkey(9, 2);
 const V7_2: Since = Since::redis(7, 2);
 const REDIS_7_4_AND_VALKEY_8: Since = Since::redis(7, 4).and_valkey(8, 0);
 
@@ -178,6 +179,9 @@ lines! {
         = Warning("I'm a sub-replica! Reconfiguring myself as a replica of grand{master} {of}");
     NowReplicaOf { node: NodeId, of: NodeId, shard: ShardId } only VALKEY_8
         = Notice("Node {node} is now a replica of node {of} in shard {shard}");
+    CycleIgnored { node: NodeId, of: NodeId }
+        = Notice("Ignoring claim of node {node} that it replicates node {of}: in our view the claimed primary \
+                  replicates it, directly or through a chain, so adopting the claim would close a replicaof cycle");
     NowMaster { node: NodeId, shard: ShardId } only VALKEY_9
         = Notice("Reconfiguring node {node} as primary for shard {shard}");
     OtherSlots { by: NodeId, shard: ShardId } only VALKEY_9
@@ -245,8 +249,11 @@ lines! {
     HardReset { me: NodeId } = Notice("Node hard reset, now I'm {me}");
 
     // Elections (§8.2, §8.3).
-    ElectionDelayed { delay: Millis, rank: u32, shard_rank: u32, offset: u64 }
+    ElectionDelayed { delay: Millis, rank: u32, shard_rank: u32, offset: u64, priority: u32 }
         = Warning("Start of election delayed for {delay} milliseconds (rank #{rank}, offset {offset})."),
+        in VALKEY_9_2
+        = Warning("Start of election delayed for {delay} milliseconds (rank #{rank}, primary rank \
+                   #{shard_rank}, offset {offset}, replica priority {priority})."),
         in VALKEY_8_1
         = Warning("Start of election delayed for {delay} milliseconds (rank #{rank}, primary rank \
                    #{shard_rank}, offset {offset}).");
@@ -266,6 +273,16 @@ lines! {
         = Warning("Starting a failover election for epoch {epoch}."),
         in VALKEY_8_1
         = Warning("Starting a failover election for epoch {epoch}, node config epoch is {config_epoch}");
+    VoteReceived { by: NodeId, epoch: Epoch, votes: u32, needed: u32 } only VALKEY_9_2
+        = Notice("Failover auth ACK from {by} for epoch {epoch} (ACKs {votes}, quorum {needed})");
+    NackReceived { reason: NackReason, by: NodeId, epoch: Epoch }
+        = Notice("Failover auth NACK [{reason}] from {by} for epoch {epoch}");
+    NackIgnored { reason: NackReason, by: NodeId, epoch: Epoch }
+        = Notice("Ignoring failover auth NACK [{reason}] from {by} for epoch {epoch}: a new election would draw the \
+                  same answer.");
+    ElectionUnwinnable { epoch: Epoch, needed: u32, votes: u32, nacks: u32, dead: u32 }
+        = Notice("Failover election for epoch {epoch} cannot reach quorum {needed} (ACKs {votes}, NACKs {nacks}, dead \
+                  voters {dead}). Resetting the election since we cannot win an election without quorum.");
     ElectionWon = Warning("Failover election won: I'm the new {master}.");
     EpochWon { epoch: Epoch } = Warning("configEpoch set to {epoch} after successful failover");
     NoFailover { why: CantFailoverReason } = Warning("Currently unable to failover: {}", why.explain(master));
@@ -405,6 +422,10 @@ impl CantFailoverReason {
             CantFailoverReason::DataAge => format!(
                 "Disconnected from {master} for longer than allowed. Please check the \
                  'cluster-replica-validity-factor' configuration option."
+            ),
+            CantFailoverReason::NoData => format!(
+                "Replication offset is 0 and no data has been received from the {master}. Please \
+                 check the 'cluster-replica-no-failover' configuration option."
             ),
             CantFailoverReason::WaitingDelay => {
                 "Waiting the delay before I can start a new failover.".into()

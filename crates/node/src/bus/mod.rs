@@ -220,7 +220,7 @@ pub struct Bus {
     /// Slots that their owner no longer claims (`owner_not_claiming_slot` in Redis).
     unclaimed_slots: Option<Box<SlotSet>>,
     /// Slots that this node has granted to the target of an atomic migration, if there are any.
-    granted_slots: Option<Box<SlotSet>>,
+    granted_slots: Vec<(NodeIx, SlotSet)>,
     /// Announced hostnames and human-readable node names.
     host_names: HostNames,
     peer_capabilities: PeerCapabilities,
@@ -285,7 +285,7 @@ impl Bus {
             siblings: Siblings::default(),
             inbound_links: InboundLinks::default(),
             unclaimed_slots: None,
-            granted_slots: None,
+            granted_slots: Vec::new(),
             host_names: HostNames::default(),
             peer_capabilities: PeerCapabilities::default(),
             bytes: BusBytes::default(),

@@ -89,6 +89,7 @@ pub(super) fn failover_blocked(bus: &Bus, ctx: &mut BusCtx<'_>, reason: CantFail
             ctx.out.notice(Notice::ElectionExpired { epoch, votes, needed: bus.quorum() });
         }
         CantFailoverReason::Expired
+        | CantFailoverReason::NoData
         | CantFailoverReason::WaitingDelay
         | CantFailoverReason::WaitingVotes => {}
     }

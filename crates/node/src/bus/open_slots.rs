@@ -50,9 +50,10 @@ impl Bus {
     }
 
     /// Records the slots that this node has granted to the targets of its atomic migrations.
-    pub(crate) fn set_granted_slots(&mut self, slots: SlotSet) {
-        let is_released = later::releases_granted_slots(self) && !slots.is_empty();
-        self.granted_slots = if is_released { Some(Box::new(slots)) } else { None };
+    pub(crate) fn set_granted_slots(&mut self, by_target: Vec<(NodeIx, SlotSet)>) {
+        if later::releases_granted_slots(self) {
+            self.granted_slots = by_target;
+        }
     }
 
     /// Ends the migration of slots that another shard has taken, and redirects migrations whose

@@ -88,6 +88,13 @@ impl Bus {
         }
         self.myself = myself.ok_or(NodesConfError::Corrupted)?;
 
+        for &peer in &peers {
+            let master = self.table.peer(peer).replica_of();
+            if master.is_some_and(|master| later::is_rejected_cycle(self, peer, master)) {
+                return Err(NodesConfError::Corrupted);
+            }
+        }
+
         // `currentEpoch` must not be below any config epoch in the file (§12.3.10).
         self.current_epoch = self.max_epoch();
         self.load_shards(ids, conf, &peers)

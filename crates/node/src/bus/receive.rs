@@ -71,6 +71,9 @@ impl Bus {
             (MessageType::Update, Some(_), _) => self.receive_update(ctx, packet),
             (MessageType::AuthRequest, Some(sender), _) => self.vote(ctx, sender, packet),
             (MessageType::AuthAck, Some(sender), _) => self.vote_received(ctx, sender, packet),
+            (_, Some(sender), &Body::Nack { epoch, reason }) => {
+                later::receive_nack(self, ctx, sender, epoch, reason);
+            }
             (MessageType::MfStart, Some(sender), _) => self.receive_mfstart(ctx, end.id, sender),
             (_, None, Body::Publish { .. }) if later::ignores_unknown_publishers(self) => {}
             (MessageType::Publish, _, Body::Publish { channel, message }) => {
@@ -207,6 +210,9 @@ impl Bus {
         let is_accepted = self.change_role(ctx, sender, packet);
         if !is_accepted {
             return;
+        }
+        if let Some(top) = later::grandmaster_after_heartbeat(self) {
+            self.follow_grandmaster(ctx, top);
         }
 
         // Each step may make a decision, which the node applies before the next step runs.

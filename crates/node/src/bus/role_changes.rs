@@ -51,6 +51,11 @@ impl Bus {
         if let Some(master) = master
             && self.table.peer(sender).replica_of() != Some(master)
         {
+            if later::is_rejected_cycle(self, sender, master) {
+                let node = self.id_of(ctx.ids, sender);
+                self.log(ctx, BusLine::CycleIgnored { node, of: self.id_of(ctx.ids, master) });
+                return true;
+            }
             self.attach_replica(ctx, sender, master);
             self.after_decisions(ctx, Bus::stop_replicating_if_master);
         }
@@ -112,7 +117,7 @@ impl Bus {
         let is_stale = epoch < known_epoch;
         if is_stale {
             self.log(ctx, BusLine::OldRole { by, shard, epoch, newer: known_epoch });
-            if later::drops_stale_demotions(self) {
+            if later::drops_stale_demotions(self) || later::drops_outdated_demotions(self) {
                 return false;
             }
         }

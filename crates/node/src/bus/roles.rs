@@ -1,7 +1,7 @@
 //! Master and replica roles, replica lists and the MIGRATE_TO flag (§2.3, §2.4, §5.6.4, §5.7,
 //! §5.12).
 
-use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo, later, proposed};
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo, later};
 use crate::effect::end::CrashCause;
 use crate::effect::notice::{Notice, SwitchCause};
 use crate::table::PeerIx;
@@ -131,15 +131,17 @@ impl Bus {
 
         // Start replicating.
         let endpoint = ctx.ids.endpoint(self.table.endpoint(master));
-        let is_unrelated = changes_shard || cause == SwitchCause::Reassigned;
-        let discards_history = is_unrelated && later::discards_unrelated_history(self);
+        let discards_history = later::discards_history(self, changes_shard, cause);
         ctx.push_decision(Decision::SwitchMaster {
             master: endpoint,
             keeps_history: !discards_history,
         });
+        if changes_shard && later::resets_data_age_on_shard_change(self) {
+            ctx.push_decision(Decision::ForgetLastContact);
+        }
 
         self.reset_manual_failover(ctx);
-        proposed::reset_master_failed_flags(self);
+        later::reset_master_failed_flags(self);
         later::reset_election(self);
     }
 

@@ -102,6 +102,7 @@ impl Bus {
             return;
         }
         let is_ok = self.evaluate_state(ctx.config, now);
+        later::abandon_unwinnable_election(self, ctx);
         if is_ok == self.state_ok || (is_ok && self.is_in_rejoin_delay(ctx.config, now)) {
             return;
         }

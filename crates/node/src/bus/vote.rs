@@ -14,9 +14,9 @@
 //! 6. A requested slot is owned by a node with a higher config epoch than the request's, so the
 //!    candidate's view is stale.
 //!
-//! There is no refusal message. The voter just logs the reason, and the election times out if it
-//! does not reach a majority. A vote is saved to `nodes.conf` before the ACK is sent, so a
-//! restarted node cannot vote twice in the same epoch.
+//! Only Valkey 9.2 has a refusal message. Other voters just log the reason, and the election times
+//! out if it does not reach a majority. A vote is saved to `nodes.conf` before the ACK is sent, so
+//! a restarted node cannot vote twice in the same epoch.
 //!
 //! This file follows Redis 6.2.3. In that release, every call into `later` (newer releases),
 //! `defect` (injected bugs) or `proposed` (unreleased fixes) returns `false` or `None`, or has no
@@ -137,7 +137,7 @@ impl Bus {
         ctx.out.notice(Notice::Vote { to: self.table.node(candidate), epoch });
     }
 
-    /// Logs why a vote is refused. The candidate gets no reply.
+    /// Logs why a vote is refused.
     fn deny_vote(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -148,6 +148,7 @@ impl Bus {
         let epoch = request.current_epoch;
         ctx.out.notice(Notice::VoteRefused { to: self.table.node(candidate), epoch, reason });
         later::update_stale_candidate(self, ctx, candidate, reason);
+        later::send_nack(self, ctx, candidate, request, reason);
 
         let to = self.id_of(ctx.ids, candidate);
         let line = match reason {
@@ -173,12 +174,16 @@ impl Bus {
         if !self.owns_slots(voter) || ack.current_epoch < self.election.epoch {
             return;
         }
-        if proposed::ignores_unrequested_vote(self) {
+        if later::ignores_unrequested_vote(self) || later::has_answered(self, voter) {
             return;
         }
 
         self.election.votes.push(self.table.node(voter));
         self.todo.add(Todo::FAILOVER);
+        let by = self.id_of(ctx.ids, voter);
+        let votes = self.election.vote_count();
+        let epoch = self.election.epoch;
+        self.log(ctx, BusLine::VoteReceived { by, epoch, votes, needed: self.quorum() });
         observe::vote_counted(self, ctx, voter, ack.current_epoch);
     }
 }

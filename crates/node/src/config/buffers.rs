@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use crate::config::table::output_limits;
-use sim_core::Since;
+use sim_core::{Rule, Since};
 
 const HARD_LIMIT_COVERS_BACKLOG: Since = Since::redis(7, 0);
 
@@ -23,6 +23,16 @@ impl Config {
             return hard.max(backlog_size);
         }
         hard
+    }
+
+    /// Returns the soft limit that applies, or 0 if there is none.
+    #[must_use]
+    pub fn replica_soft_limit(&self) -> u64 {
+        let soft = self.replica_output_limit().soft;
+        if soft > 0 && self.version.has(Rule::SoftLimitCoversBacklog) {
+            return soft.max(self.repl_backlog_size);
+        }
+        soft
     }
 
     #[must_use]

@@ -2,7 +2,7 @@
 
 use crate::config::releases::{self, Mutability, SELECTS_SLOT_STATS};
 use crate::config::setting::{self, Mismatch, SettingKind};
-use crate::config::{Config, ConfigError, find};
+use crate::config::{BUS_PROTECTION, Config, ConfigError, find};
 use sim_core::Since;
 use sim_core::text::number;
 
@@ -55,6 +55,13 @@ impl Config {
             if !is_modelled && first_unmodelled.is_none() {
                 first_unmodelled = Some(directive.name);
             }
+        }
+
+        if changed.has_unmet_bus_protection() {
+            let reason = "can't enable cluster-bus-port-protected-mode while tls-cluster is \
+                disabled, as that leaves the cluster bus port unauthenticated; enable tls-cluster \
+                first, or in the same CONFIG SET command";
+            return Err(rejection_error(BUS_PROTECTION, "yes", reason));
         }
 
         // Directories are not modelled, so any other one is reported as missing.

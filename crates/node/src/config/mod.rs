@@ -38,6 +38,8 @@ use sim_core::{ByRelease, Defects, Millis, Rule, Rules, Since, Timing, Version};
 use sim_store::commands::EventClass;
 
 const DEFAULT_BACKLOG_SIZE: ByRelease<u64> = ByRelease(1 << 20, &[(Since::valkey(8, 0), 10 << 20)]);
+/// The directive with which a cluster node refuses to start without TLS on its bus.
+pub const BUS_PROTECTION: &str = "cluster-bus-port-protected-mode";
 const DROPS_GOPHER: Since = Since::redis(7, 0);
 const SHOWS_CLUSTER_CONFIG_FILE: Since = Since::redis(7, 0);
 
@@ -55,6 +57,8 @@ pub struct Config {
     pub allow_replica_migration: bool,
     pub require_full_coverage: bool,
     pub replica_no_failover: bool,
+    /// `cluster-replica-no-failover if-empty`.
+    pub no_failover_if_empty: bool,
     pub allow_reads_when_down: bool,
     pub announce_ip: Option<IpAddr>,
     /// `cluster-announce-port`, or 0 if unset.
@@ -113,6 +117,9 @@ pub struct Config {
     pub lines: Vec<String>,
     /// The `user` lines that the server has saved, in its config file or in its ACL file.
     pub users: Vec<String>,
+    /// True if an imported configuration satisfies [`BUS_PROTECTION`] with a line that the nodes do
+    /// not get, such as `tls-cluster yes`. This is not a directive.
+    pub is_bus_exempt: bool,
     /// The simulated server version. This is not a directive.
     pub version: Version,
     /// The injected defects. This is not a directive.
@@ -130,6 +137,7 @@ impl Default for Config {
             allow_replica_migration: true,
             require_full_coverage: true,
             replica_no_failover: false,
+            no_failover_if_empty: false,
             allow_reads_when_down: false,
             announce_ip: None,
             announce_port: 0,
@@ -169,6 +177,7 @@ impl Default for Config {
             ignored_directives: Vec::new(),
             lines: Vec::new(),
             users: Vec::new(),
+            is_bus_exempt: false,
             version: Version::default(),
             defects: Defects::default(),
         }
@@ -296,8 +305,8 @@ impl Config {
         }
         let directive = self.find_supported(name).ok_or_else(|| unknown_directive_error(name))?;
 
-        let setting = directive
-            .kind
+        let setting = releases::extended_kind(self.version.release(), directive.name)
+            .unwrap_or(directive.kind)
             .parse(value)
             .map_err(|mismatch| value_error(directive.name, value, mismatch))?;
         // The valid event classes depend on the release, which `parse` does not know.
@@ -386,6 +395,16 @@ impl Config {
         let known =
             releases::TLS.iter().filter(|(_, since, _)| since.is_in(self.version.release()));
         known.map(|&(name, _, default)| (name, self.untyped_text(name, default)))
+    }
+
+    /// Returns true if a server refuses this configuration, because its bus is protected but has no
+    /// TLS.
+    #[must_use]
+    pub fn has_unmet_bus_protection(&self) -> bool {
+        releases::PROTECTS_BUS.is_in(self.version.release())
+            && self.mode == Mode::Cluster
+            && !self.is_bus_exempt
+            && self.get(BUS_PROTECTION).is_some_and(|value| value == "yes")
     }
 
     pub(crate) fn has_acl_file(&self) -> bool {

@@ -6,9 +6,9 @@ use crate::config::releases::SELECTS_SLOT_STATS;
 use crate::config::setting::SettingKind;
 use crate::config::support::Support::{self, Irrelevant, Modelled};
 use crate::config::support::{
-    ANNOUNCEMENTS, AOF_TAIL, BUFFERS, BUS_PORT, BUS_PROTECTION, CLIENT_EVICTION, COLLATION,
-    CONFIG_SAVES, EXPIRY, HEARTBEATS, LOADING, LOG_LIMITS, LUA_API, MIGRATION_LIMITS,
-    REDIS_COMPATIBILITY, REPLICA_ERRORS, TCP_OPTIONS,
+    ANNOUNCEMENTS, AOF_TAIL, BUFFERS, BUS_PORT, CLIENT_EVICTION, COLLATION, CONFIG_SAVES, EXPIRY,
+    HEARTBEATS, LOADING, LOG_LIMITS, LUA_API, MIGRATION_LIMITS, OPEN_BUS, REDIS_COMPATIBILITY,
+    REPLICA_ERRORS, RESERVED_CLIENTS, SCRIPT_CACHE, SNAPSHOTS, TCP_OPTIONS, THROTTLING,
 };
 use sim_core::{Release, Since};
 
@@ -35,7 +35,8 @@ impl NewerDirective {
             "shutdown-on-sigint" | "shutdown-on-sigterm" => {
                 SettingKind::ShutdownOptions(SHUTDOWN_WORDS.get(release))
             }
-            "events-per-io-thread"
+            "cluster-replica-priority"
+            | "events-per-io-thread"
             | "min-io-threads-avoid-copy-reply"
             | "min-string-size-avoid-copy-reply"
             | "min-string-size-avoid-copy-reply-threaded"
@@ -74,6 +75,7 @@ impl NewerDirective {
             "propagation-error-behavior" => {
                 SettingKind::Choice(&["ignore", "panic", "panic-on-replicas"])
             }
+            "repl-compression" => SettingKind::Choice(&["no", "yes", "lz4", "zstd"]),
             "rdb-version-check" => SettingKind::Choice(&["strict", "relaxed"]),
             "enable-debug-command" | "enable-module-command" | "enable-protected-configs" => {
                 SettingKind::Choice(&["no", "yes", "local"])
@@ -82,7 +84,9 @@ impl NewerDirective {
                 SettingKind::Bytes(0, i64::MAX)
             }
             // These are sizes, but also accept a percentage and -1, respectively.
-            "maxmemory-clients" | "slot-migration-max-failover-repl-bytes" => SettingKind::Text,
+            "maxmemory-clients"
+            | "maxmemory-scripts"
+            | "slot-migration-max-failover-repl-bytes" => SettingKind::Text,
             _ => self.inferred_kind(),
         }
     }
@@ -210,7 +214,7 @@ const LISTED: &[NewerDirective] = newer_directive! {
     Since::redis(8, 10) => {
         "backup-sealed-ttl" = "0" => Irrelevant,
         "backupdirname" = "backupdir" => Irrelevant,
-        "cluster-bus-port-protected-mode" = "no" => BUS_PROTECTION,
+        "cluster-bus-port-protected-mode" = "no" => OPEN_BUS,
     }
     Since::redis(8, 4) => {
         "cluster-slot-migration-handoff-max-lag-bytes" = "1048576" => Modelled,
@@ -300,6 +304,26 @@ const LISTED: &[NewerDirective] = newer_directive! {
         "repl-mptcp" = "no" => TCP_OPTIONS,
         "slot-migration-max-failover-repl-bytes" = "0" => MIGRATION_LIMITS,
     }
+    Since::redis(8, 12) => {
+        "bitmap-default-roaring" = "no" => Irrelevant,
+        "io-threads-client-types" = "all" => Irrelevant,
+        "off-cpu-tracking" = "yes" => Irrelevant,
+        "stream-stats" = "no" => Irrelevant,
+    }
+    Since::valkey(9, 2) => {
+        "cluster-replica-priority" = "0" => Modelled,
+        "forkless-infrastructure-enabled" = "no" => Irrelevant,
+        "forkless-policy" = "require-fork" => SNAPSHOTS,
+        "hotkeys-sampling-percentage" = "1" => Irrelevant,
+        "hotkeys-top-k" = "0" => Irrelevant,
+        "hotkeys-window-seconds" = "1" => Irrelevant,
+        "maxclients-reserved" = "0" => RESERVED_CLIENTS,
+        "maxmemory-scripts" = "0" => SCRIPT_CACHE,
+        "priority-preemptive-poll-interval-us" = "2000" => Irrelevant,
+        "priority-subnets" = "" => RESERVED_CLIENTS,
+        "repl-compression" = "no" => Irrelevant,
+        "repl-throttling-enabled" = "no" => THROTTLING,
+    }
 };
 
 /// The directives that `CONFIG GET` shows only when it is given their exact name.
@@ -338,6 +362,9 @@ const HIDDEN: &[NewerDirective] = newer_directive! {
         "min-string-size-avoid-copy-reply" = "16384" => Irrelevant,
         "min-string-size-avoid-copy-reply-threaded" = "65536" => Irrelevant,
     }
+    Since::redis(8, 12) => {
+        "config-rewrite-source-aware" = "no" => Irrelevant,
+    }
 };
 
 /// Looks up a post-6.2 directive by name, ignoring case.
@@ -372,7 +399,7 @@ mod tests {
 
     #[test]
     fn later_directives_are_new_and_accept_their_defaults() {
-        let newest = ["redis-8.10", "valkey-9.1"].map(|name| Version::named(name).unwrap());
+        let newest = ["redis-8.12", "valkey-9.2"].map(|name| Version::named(name).unwrap());
         for later in LISTED.iter().chain(HIDDEN) {
             assert!(find(later.name).is_none(), "{}", later.name);
             let knows = |version: &&Version| later.since.is_in(version.release());

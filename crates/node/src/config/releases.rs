@@ -1,6 +1,7 @@
 //! Differences between releases in a directive's default, its valid values and its visibility to
 //! the CONFIG command.
 
+use crate::config::BUS_PROTECTION;
 use crate::config::setting::SettingKind;
 use sim_core::{Release, Since};
 
@@ -9,8 +10,12 @@ const V7: Since = Since::redis(7, 0);
 /// `cluster-slot-stats-enabled` can name individual metrics, among them the memory of each slot.
 pub(super) const SELECTS_SLOT_STATS: Since = Since::redis(8, 6);
 
+/// The bus is protected by default. Only these releases enforce the protection in the model.
+pub(super) const PROTECTS_BUS: Since = Since::redis(8, 12);
+
 /// Defaults that differ from the directive tables.
-const DEFAULTS: [(&str, Since, &str); 11] = [
+const DEFAULTS: [(&str, Since, &str); 12] = [
+    (BUS_PROTECTION, PROTECTS_BUS, "yes"),
     ("acl-pubsub-default", V7, "resetchannels"),
     ("bind", V7, "* -::*"),
     ("hide-user-data-from-log", Since::REDIS, "no"),
@@ -45,7 +50,10 @@ const HIDDEN: [(&str, Since); 6] = [
 ];
 
 /// The TLS directives and their defaults. The simulated Redis 6.2 is built without TLS.
-pub(super) const TLS: [(&str, Since, &str); 23] = [
+pub(super) const TLS: [(&str, Since, &str); 27] = [
+    ("tls-alt-cert-file", Since::valkey(9, 2), ""),
+    ("tls-alt-key-file", Since::valkey(9, 2), ""),
+    ("tls-alt-key-file-pass", Since::valkey(9, 2), ""),
     ("tls-auth-clients", V7, "yes"),
     ("tls-auth-clients-user", Since::redis(8, 6).and_valkey(9, 0), "off"),
     ("tls-auto-reload-interval", Since::valkey(9, 1), "0"),
@@ -60,6 +68,7 @@ pub(super) const TLS: [(&str, Since, &str); 23] = [
     ("tls-cluster", V7, "no"),
     ("tls-dh-params-file", V7, ""),
     ("tls-expected-peer-name", Since::redis(8, 10), ""),
+    ("tls-groups", Since::redis(8, 12).and_valkey(9, 2), ""),
     ("tls-key-file", V7, ""),
     ("tls-key-file-pass", V7, ""),
     ("tls-port", V7, "0"),
@@ -107,11 +116,14 @@ pub(super) fn mutability(release: Release, name: &str, is_immutable: bool) -> Mu
         | "backupdirname"
         | "cluster-databases"
         | "cluster-port"
+        | "config-rewrite-source-aware"
         | "enable-debug-assert"
         | "enable-debug-command"
         | "enable-module-command"
         | "enable-protected-configs"
+        | "forkless-infrastructure-enabled"
         | "hash-seed"
+        | "io-threads-client-types"
         | "lua-enable-deprecated-api"
         | "mptcp"
         | "preload-file"
@@ -122,6 +134,18 @@ pub(super) fn mutability(release: Release, name: &str, is_immutable: bool) -> Mu
         | "unixsocketgroup" => Mutability::Immutable,
         _ if is_immutable => Mutability::Immutable,
         _ => Mutability::Mutable,
+    }
+}
+
+/// Returns the values of a Redis 6.2 directive, if `release` has added some.
+pub(super) fn extended_kind(release: Release, name: &str) -> Option<SettingKind> {
+    if !Since::valkey(9, 2).is_in(release) {
+        return None;
+    }
+    match name {
+        "cluster-replica-no-failover" => Some(SettingKind::Choice(&["no", "yes", "if-empty"])),
+        "rdbcompression" => Some(SettingKind::Choice(&["no", "yes", "lzf", "lz4", "zstd"])),
+        _ => None,
     }
 }
 
@@ -158,6 +182,6 @@ pub(super) fn real_server_kind(release: Release, name: &str) -> Option<SettingKi
         "repl-diskless-load" if Since::valkey(8, 1).is_in(release) => {
             Choice(&["disabled", "on-empty-db", "swapdb", "flush-before-load"])
         }
-        _ => return None,
+        _ => return extended_kind(release, name),
     })
 }

@@ -1,6 +1,7 @@
 //! How the simulation treats each directive. Every row of the directive tables has a [`Support`].
 
-use crate::config::Config;
+use crate::config::releases::PROTECTS_BUS;
+use crate::config::{BUS_PROTECTION, Config};
 use Support::Ignored;
 
 /// The effect of a directive on the simulation.
@@ -40,13 +41,17 @@ pub(super) const ACL: Support = Ignored("the file has only the users that ACL SA
 pub(super) const SCRIPT_EFFECTS: Support =
     Ignored("scripts are always replicated by their effects");
 pub(super) const BUS_PORT: Support = Ignored("the bus port is always the client port plus 10000");
-pub(super) const BUS_PROTECTION: Support = Ignored("the bus port accepts every connection");
+pub(super) const OPEN_BUS: Support = Ignored("the bus port accepts every connection");
 pub(super) const ANNOUNCEMENTS: Support =
     Ignored("nodes do not announce this value to clients or peers");
 pub(super) const HEARTBEATS: Support = Ignored("heartbeats have the default interval and contents");
 pub(super) const CONFIG_SAVES: Support = Ignored("nodes.conf is always saved synchronously");
 pub(super) const REPLICA_ERRORS: Support =
     Ignored("a replica always ignores a replicated command that fails");
+pub(super) const SNAPSHOTS: Support = Ignored("a snapshot is always written by a forked child");
+pub(super) const THROTTLING: Support = Ignored("writes are never slowed down for a replica");
+pub(super) const RESERVED_CLIENTS: Support = Ignored("all clients share `maxclients`");
+pub(super) const SCRIPT_CACHE: Support = Ignored("the script cache has no memory limit");
 pub(super) const LOADING: Support = Ignored("a server always loads its own file");
 pub(super) const MIGRATION_LIMITS: Support =
     Ignored("atomic slot migrations use the default of this limit");
@@ -56,6 +61,11 @@ impl Config {
     #[must_use]
     fn support(&self, name: &str) -> Option<Support> {
         match self.find_newer(name) {
+            Some(later)
+                if later.name == BUS_PROTECTION && PROTECTS_BUS.is_in(self.version.release()) =>
+            {
+                Some(Support::Modelled)
+            }
             Some(later) => Some(later.support),
             None => self.find_supported(name).map(|directive| directive.support),
         }

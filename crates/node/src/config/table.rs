@@ -95,6 +95,27 @@ const fn custom(
     }
 }
 
+const NO_FAILOVER: ConfigDirective = ConfigDirective {
+    alias: Some("cluster-slave-no-failover"),
+    ..custom(
+        "cluster-replica-no-failover",
+        SettingKind::YesNo,
+        |config| {
+            if config.no_failover_if_empty {
+                "if-empty"
+            } else {
+                yes_no(config.replica_no_failover)
+            }
+            .to_owned()
+        },
+        |config, setting| {
+            let word = setting.to_string();
+            config.replica_no_failover = word == "yes";
+            config.no_failover_if_empty = word == "if-empty";
+        },
+    )
+};
+
 const ANNOUNCE_IP: ConfigDirective = custom(
     "cluster-announce-ip",
     SettingKind::Address,
@@ -281,7 +302,7 @@ pub(super) static DIRECTIVES: &[ConfigDirective] = &[
     untyped("rdb-save-incremental-fsync", None, SettingKind::YesNo, "yes", Irrelevant),
     untyped("aof-load-truncated", None, SettingKind::YesNo, "yes", AOF_TAIL),
     untyped("aof-use-rdb-preamble", None, SettingKind::YesNo, "yes", Modelled),
-    flag!("cluster-replica-no-failover", Some("cluster-slave-no-failover"), replica_no_failover),
+    NO_FAILOVER,
     untyped("replica-lazy-flush", Some("slave-lazy-flush"), SettingKind::YesNo, "no", Modelled),
     flag!("replica-serve-stale-data", Some("slave-serve-stale-data"), replica_serve_stale_data),
     flag!("replica-read-only", Some("slave-read-only"), replica_read_only),

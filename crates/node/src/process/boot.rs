@@ -50,6 +50,9 @@ const OPEN_BUS_WARNING: &str = "WARNING: the cluster bus port is not authenticat
     able to reach the cluster bus port can speak the cluster protocol, so make sure the port is \
     reachable by trusted hosts only.";
 
+const UNMET_BUS_PROTECTION: &str = "cluster-bus-port-protected-mode is enabled but tls-cluster is \
+    disabled. Either set 'tls-cluster yes' or set 'cluster-bus-port-protected-mode no'";
+
 /// The duration range of each startup stage, measured on real servers.
 mod stage_durations {
     use sim_core::Span;
@@ -69,6 +72,7 @@ const MAX_ELECTION_TIME: Span = Span::secs(2);
 enum StartupError {
     /// A `bind` address does not belong to the host.
     Address,
+    BusProtection,
     NodesConf(NodesConfError),
     Port,
 }
@@ -157,7 +161,9 @@ impl Node {
             memory: super::memory::MemoryShare::default(),
         };
 
-        node.log_banner(ctx);
+        if !node.config.has_unmet_bus_protection() {
+            node.log_banner(ctx);
+        }
         node.enter_boot_stage(ctx, BootStage::ReadingConfig, stage_durations::READ_CONFIG_TIME);
         node
     }
@@ -190,6 +196,9 @@ impl Node {
     /// Runs the next startup stage.
     pub(crate) fn boot_step(&mut self, ctx: &mut Ctx<'_>) {
         match self.process.stage {
+            BootStage::ReadingConfig if self.config.has_unmet_bus_protection() => {
+                self.abort_startup(ctx, &StartupError::BusProtection);
+            }
             BootStage::ReadingConfig => {
                 self.log_early(ctx, self.demoted_level(), format_args!("Configuration loaded"));
                 self.enter_boot_stage(ctx, BootStage::SettingUp, stage_durations::SETUP_TIME);
@@ -417,6 +426,13 @@ impl Node {
         match fatal {
             // `can_listen` has already logged the error.
             StartupError::Address => {}
+            // A real server prints this to stderr, before it opens its log.
+            StartupError::BusProtection => {
+                let title =
+                    format_args!("*** FATAL CONFIG FILE ERROR (Redis {}) ***", self.config.version);
+                self.log_early(ctx, Level::Warning, title);
+                self.log_early(ctx, Level::Warning, format_args!("{UNMET_BUS_PROTECTION}"));
+            }
             StartupError::Port => {
                 warning!(
                     self,

@@ -26,6 +26,9 @@ const PAUSE_ASSERTION_LINE: ByRelease<&str> = ByRelease(
     ],
 );
 
+/// A switch to another shard also discards the history that a broken link has left.
+const DISCARDS_EARLIER_HISTORY: Since = Since::redis(8, 12);
+
 impl Node {
     /// Runs `action` on the bus, then applies any `Decision`s that the bus made.
     #[inline(always)]
@@ -156,6 +159,9 @@ impl Node {
                 let history =
                     if keeps_history { HistoryPolicy::Keep } else { HistoryPolicy::Discard };
                 self.set_master_with(ctx, master, history);
+                if !keeps_history && DISCARDS_EARLIER_HISTORY.is_in(version.release()) {
+                    self.discard_cached_master(ctx);
+                }
                 self.replication.set_offset_stale(version.has(Rule::ZeroOffsetUntilSynced));
             }
             Decision::BecomeMaster => {
@@ -169,6 +175,7 @@ impl Node {
                     self.replication.down_since = self.unix_now();
                 }
             }
+            Decision::ForgetLastContact => self.replication.down_since = 0,
             Decision::FlushKeys => {
                 self.block_for_reset(ctx);
                 self.drop_dataset(ctx, DropCause::Reset);

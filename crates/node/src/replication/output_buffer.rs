@@ -127,12 +127,13 @@ impl Node {
             return Some(ExceededLimit::Hard(hard));
         }
 
-        if limit.soft == 0 || pending < limit.soft {
+        let soft = self.config.replica_soft_limit();
+        if soft == 0 || pending < soft {
             replica.output.over_soft_limit_since = None;
             return None;
         }
         let since = *replica.output.over_soft_limit_since.get_or_insert(now);
-        (now - since > limit.soft_seconds).then_some(ExceededLimit::Soft(limit.soft))
+        (now - since > limit.soft_seconds).then_some(ExceededLimit::Soft(soft))
     }
 
     fn drop_for_output_limit(&mut self, ctx: &mut Ctx<'_>, link: LinkId, limit: ExceededLimit) {

@@ -379,6 +379,10 @@ impl Node {
         );
         for write in &writes {
             self.apply_migrated(ctx, link, write);
+            // A refused write may end the import.
+            if !self.slot_migration.has_link(link) {
+                return;
+            }
         }
 
         // Report the offset, from which the source decides when to start the handoff.
@@ -426,9 +430,11 @@ impl Node {
         let Some(task) = self.slot_migration.task.as_deref() else { return };
         let is_silent = self.unix_now() - task.last_received > self.config.repl_timeout;
         let is_retry_due = self.bus.cron_iteration.is_multiple_of(RETRY_INTERVAL_TICKS);
+        let would_be_refused =
+            self.config.version.has(Rule::FailImportOnRefusedWrite) && self.lacks_good_replicas();
 
         match task.state {
-            TaskState::Failed if is_retry_due => {
+            TaskState::Failed if is_retry_due && !would_be_refused => {
                 self.slot_migration.task = Some(Box::new(task.clone().retry()));
                 self.start_import(ctx);
             }

@@ -9,7 +9,7 @@ use crate::slot_migration::job::{JobSide, JobState, SlotJob};
 use crate::slot_migration::{MigrationEvent, OwnershipVersion};
 use crate::wire::migration::SlotSignal;
 use sim_core::text::Level;
-use sim_core::{ByRelease, NodeIx, Since, Slot, args};
+use sim_core::{ByRelease, NodeIx, Rule, Since, Slot, args};
 
 /// The number of cron runs between keepalive ACKs.
 const KEEPALIVE_INTERVAL_TICKS: u64 = 10;
@@ -80,7 +80,9 @@ impl Node {
         );
 
         if job.side == JobSide::Import && self.bus.is_master() {
-            if self.clients.effective_pause().is_some() && self.must_propagate() {
+            let asserts_no_pause = !self.config.version.has(Rule::ImportEndsDuringPause);
+            if asserts_no_pause && self.clients.effective_pause().is_some() && self.must_propagate()
+            {
                 let location = PAUSE_ASSERTION_LINE.get(self.config.version.release());
                 self.crash(ctx, CrashCause::Assertion(PAUSE_ASSERTION, location));
                 return;

@@ -10,10 +10,12 @@ use crate::slot_migration::report_milestone;
 use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::{ReplMessage, Write};
-use sim_core::{Millis, Slot, SlotSet};
+use sim_core::{Millis, Since, Slot, SlotSet};
 
 /// The minimum time for which writes stay paused after the slots have been granted to the target.
 const TAKEOVER_TIME: Millis = Millis(2_000);
+
+const SELECTS_AFTER_SNAPSHOT: Since = Since::valkey(9, 2);
 
 impl Node {
     /// Handles `CLUSTER MIGRATESLOTS` by starting one export job per target.
@@ -150,8 +152,9 @@ impl Node {
         let slots = job.slots.clone();
         let label = job.describe(ctx);
         self.slot_migration.snapshot_job = Some(job.id);
-        self.slot_migration.jobs[index].has_stale_database =
-            self.keys.databases().any(|(number, keys)| {
+        self.slot_migration.jobs[index].has_stale_database = !SELECTS_AFTER_SNAPSHOT
+            .is_in(self.config.version.release())
+            && self.keys.databases().any(|(number, keys)| {
                 number != 0 && slots.iter().any(|slot| keys.count_in_slot(slot) > 0)
             });
 

@@ -35,7 +35,7 @@ use crate::slot_migration::task::{SlotTask, TaskSide, TaskState};
 use crate::slot_migration::trim::MasterTask;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::ReplMessage;
-use sim_core::{Since, Slot, SlotSet};
+use sim_core::{NodeIx, Since, Slot, SlotSet};
 use sim_store::keys::{Footprint, MemoryUsage};
 
 /// The releases that use Valkey-style migration jobs instead of Redis-style tasks.
@@ -196,12 +196,12 @@ impl SlotMigrations {
             .find_map(|job| slots.iter().find(|&slot| job.slots.contains(slot)))
     }
 
-    /// Returns the slots of the export jobs that have allowed their target to take over.
-    fn granted_slots(&self) -> SlotSet {
-        let mut granted = SlotSet::default();
+    /// Returns the target and slots of each export job that has allowed its target to take over.
+    fn granted_slots(&self) -> Vec<(NodeIx, SlotSet)> {
+        let mut granted = Vec::new();
         for job in &self.jobs {
             if job.side == JobSide::Export && job.state == JobState::FailoverGranted {
-                granted.union_with(&job.slots);
+                granted.extend(job.nodes.map(|nodes| (nodes.target, job.slots.clone())));
             }
         }
         granted

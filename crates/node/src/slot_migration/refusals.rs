@@ -5,7 +5,7 @@ use crate::clients::command::{self, CommandError, CommandFlags, Spec};
 use crate::effect::{Ctx, LinkId};
 use crate::slot_migration::job::JobState;
 use crate::wire::replication::Write;
-use sim_core::{Args, args};
+use sim_core::{Args, Rule, args};
 use sim_store::keys::{StoredValue, Value};
 
 /// The message of a Valkey job whose target has rejected a command.
@@ -92,8 +92,8 @@ impl Node {
         true
     }
 
-    /// Rejects a write if `min-replicas-to-write` is not met, and returns true if it has. Redis goes
-    /// on with the import regardless, so the source later deletes the only copy.
+    /// Rejects a write if `min-replicas-to-write` is not met, and returns true if it has. Without
+    /// `fail-import-on-refused-write`, the import goes on, so the source later deletes the only copy.
     pub(super) fn refuse_without_replicas(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -105,6 +105,19 @@ impl Node {
         }
 
         let words = write.args();
+        if self.config.version.has(Rule::FailImportOnRefusedWrite) {
+            let release = self.config.version.release();
+            self.server.stats.call_stats_mut(spec, words, release).rejected += 1;
+            let reason = format!(
+                "Slot migration import failed, the command '{}' received from the source node was \
+                 rejected: -{}",
+                spec.full_name(words, release),
+                CommandError::NO_REPLICAS.as_str()
+            );
+            self.fail_migration(ctx, &reason);
+            return true;
+        }
+
         self.report_refusal(
             ctx,
             ["destination", "source"],

@@ -30,6 +30,8 @@ impl Flags {
     pub const NOFAILOVER: Flags = Flags(512);
     /// The node has marked its master as FAIL (Valkey 9.1).
     pub const MASTER_FAILED: Flags = Flags(1 << 13);
+    /// The node understands FAILOVER_AUTH_NACK (Valkey 9.2).
+    pub const ACCEPTS_NACK: Flags = Flags(1 << 14);
     /// Gossip sampling skips nodes with any of these flags (§4.4).
     pub(crate) const GOSSIP_EXCLUDED: Flags = Flags(Flags::MYSELF.0 | Flags::PFAIL.0);
 

@@ -52,8 +52,9 @@ pub enum MessageType {
     MfStart = 8,
     /// A module message. The simulator never sends real module messages.
     ///
-    /// This type also represents PUBLISHSHARD (Redis 7.0) when the body is a publication.
-    /// Adding a separate variant would break downstream code that matches on this enum.
+    /// This type also represents PUBLISHSHARD (Redis 7.0) when the body is a publication, and
+    /// FAILOVER_AUTH_NACK (Valkey 9.2) when it is a denied vote.
+    /// Adding separate variants would break downstream code that matches on this enum.
     Module = 9,
 }
 
@@ -96,9 +97,13 @@ impl MessageType {
     }
 }
 
-/// The message counter names in `CLUSTER INFO`: one per type, plus `publishshard`.
-pub const COUNTERS: [&str; MessageType::COUNT + 1] = {
-    let mut names = ["publishshard"; MessageType::COUNT + 1];
+/// The type number of FAILOVER_AUTH_NACK on the wire.
+pub const NACK_TYPE_NUMBER: usize = MessageType::COUNT + 1;
+
+/// The message counter names in `CLUSTER INFO`: one per type, plus `publishshard` and `auth-nack`.
+pub const COUNTERS: [&str; MessageType::COUNT + 2] = {
+    let mut names = ["publishshard"; MessageType::COUNT + 2];
+    names[NACK_TYPE_NUMBER] = "auth-nack";
     let mut at = 0;
     while at < MessageType::COUNT {
         names[at] = MessageType::ALL[at].counter_name();
@@ -118,6 +123,63 @@ pub enum Body {
     Publish { channel: Vec<u8>, message: Vec<u8> },
     /// A node's slots and config epoch.
     Update { node: NodeIx, config_epoch: Epoch, slots: Arc<SlotSet> },
+    /// The denial of a vote request for `epoch`.
+    Nack { epoch: Epoch, reason: NackReason },
+}
+
+impl Body {
+    /// Returns the [type number](Packet::type_number) of a message of this `kind` with this body.
+    #[must_use]
+    #[inline]
+    pub fn type_number(&self, kind: MessageType) -> usize {
+        match (kind, self) {
+            (MessageType::Module, Body::Publish { .. }) => MessageType::COUNT,
+            (MessageType::Module, Body::Nack { .. }) => NACK_TYPE_NUMBER,
+            _ => kind as usize,
+        }
+    }
+}
+
+/// The reason in a FAILOVER_AUTH_NACK, with its number on the wire.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NackReason {
+    NotSafe = 1,
+    OldEpoch,
+    AlreadyVoted,
+    RequesterIsMaster,
+    MasterUnknown,
+    MasterUp,
+    StaleConfig,
+}
+
+impl NackReason {
+    const NAMES: [(NackReason, &str); 7] = [
+        (NackReason::NotSafe, "not-safe"),
+        (NackReason::OldEpoch, "req-epoch-old"),
+        (NackReason::AlreadyVoted, "already-voted"),
+        (NackReason::RequesterIsMaster, "req-is-primary"),
+        (NackReason::MasterUnknown, "no-primary"),
+        (NackReason::MasterUp, "primary-up"),
+        (NackReason::StaleConfig, "stale-config"),
+    ];
+
+    #[must_use]
+    pub fn from_number(number: u8) -> Option<NackReason> {
+        let (reason, _) = NackReason::NAMES.get(usize::from(number).checked_sub(1)?)?;
+        Some(*reason)
+    }
+
+    /// Returns true if the voter may answer differently in a new epoch.
+    pub(crate) const fn is_worth_a_retry(self) -> bool {
+        matches!(self, NackReason::OldEpoch | NackReason::AlreadyVoted | NackReason::StaleConfig)
+    }
+}
+
+/// Formats the reason as the server logs it.
+impl std::fmt::Display for NackReason {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(NackReason::NAMES[*self as usize - 1].1)
+    }
 }
 
 /// A cluster bus message (§4.2).
@@ -162,10 +224,7 @@ impl Packet {
     /// Returns the type number on the wire, which is also the index into [`COUNTERS`].
     #[must_use]
     pub fn type_number(&self) -> usize {
-        match (self.kind, &self.body) {
-            (MessageType::Module, Body::Publish { .. }) => MessageType::COUNT,
-            _ => self.kind as usize,
-        }
+        self.body.type_number(self.kind)
     }
 
     /// Returns the length on the wire in bytes (§4.2.2).
@@ -177,6 +236,7 @@ impl Packet {
             Body::Fail(_) => 40,
             Body::Publish { channel, message } => 8 + (channel.len() + message.len()) as u32,
             Body::Update { .. } => 2_096,
+            Body::Nack { .. } => 16,
         };
         HEADER_BYTES + body
     }
@@ -297,6 +357,7 @@ mod tests {
             "mfstart",
             "module",
             "publishshard",
+            "auth-nack",
         ];
         assert_eq!(COUNTERS, names);
         for (number, kind) in MessageType::ALL.into_iter().enumerate() {

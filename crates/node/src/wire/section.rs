@@ -75,6 +75,8 @@ pub struct AnnouncedNames {
     pub human_nodename: String,
     /// The value of `availability-zone`. It is not sent to real servers.
     pub zone: String,
+    /// The value of `cluster-replica-priority`, which travels like the names. The default is 0.
+    pub replica_priority: u32,
     /// The internal secret of a Redis 8 peer, which Valkey stores as that peer's `client-ipv4`
     /// because both extensions have type 4.
     pub secret_as_client_ip: Option<NodeId>,

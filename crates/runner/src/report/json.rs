@@ -14,7 +14,7 @@ use crate::report::workload_json::{self, LostWriteJson, WorkloadRecord};
 use crate::report::{store_error, write_json_line};
 use sim_core::Wall;
 use sim_engine::Stats;
-use sim_node::MessageType;
+use sim_node::COUNTERS;
 use sim_scenario::plan::Plan;
 
 /// The version of the JSON format.
@@ -268,9 +268,9 @@ fn end<'a>(summary: &'a Summary, plan: &'a Plan) -> EndRecord<'a> {
 
 fn counters(stats: &Stats) -> Counters {
     let mut packets_by_type = serde_json::Map::new();
-    for (kind, count) in MessageType::ALL.iter().zip(stats.sent) {
+    for (name, count) in COUNTERS.into_iter().zip(stats.sent) {
         if count > 0 {
-            packets_by_type.insert(kind.counter_name().to_owned(), count.into());
+            packets_by_type.insert(name.to_owned(), count.into());
         }
     }
 

@@ -8,7 +8,7 @@ use crate::diagnostic::Diagnostic;
 use crate::facts::{Facts, Provenance};
 use crate::file::{Directive, Directives, ScenarioFile, canonical_name};
 use crate::imports::node_state::{self, member_table};
-use crate::imports::{CapturedCluster, Imports, cluster_version, redis_conf};
+use crate::imports::{CapturedCluster, Imports, cluster_version, drops_bus_waiver, redis_conf};
 use crate::listing::{Link, ListedCluster, ListingUse};
 use crate::located::Located;
 use crate::source::{ByteSpan, Source};
@@ -111,6 +111,7 @@ impl Imports<'_> {
         file.config.0.splice(0..0, shared.0);
 
         if let Some(cluster) = cluster {
+            self.is_bus_exempt |= cluster.deployment.is_tls;
             node_state::write_observations(file, &stated, cluster, settings, &mut facts);
         }
         if settings.is_scenario {
@@ -142,6 +143,8 @@ impl Imports<'_> {
 
             // Each redis.conf applies to all nodes, so two of them have to agree.
             if *is_original {
+                // CONFIG GET does not show whether the file has the line that an upgrade needs.
+                self.is_bus_exempt |= read.waives_bus_protection && drops_bus_waiver(version);
                 let own = condense(Directives(read.directives.clone()), version);
                 for Directive { name, value } in &own.0 {
                     let differs = of_files.last(&name.value).is_some_and(|it| it.value != *value);

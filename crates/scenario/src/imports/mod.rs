@@ -22,6 +22,7 @@ use crate::passwords::{self, StandIns};
 use crate::source::{ByteSpan, Source};
 use crate::text;
 use sim_core::Version;
+use sim_node::config::Config;
 
 /// The maximum number of files and directories that a scenario may read. Without a limit, a few
 /// nested `include` lines could expand exponentially.
@@ -89,6 +90,8 @@ pub(super) struct Imports<'a> {
     external_files: Vec<ExternalFile>,
     /// The lines of the redis.conf that were ignored, although they may matter.
     pub(super) unrecognised: Vec<String>,
+    /// The value of [`Config::is_bus_exempt`] for all nodes.
+    pub(super) is_bus_exempt: bool,
 }
 
 /// A file outside the scenario's directory.
@@ -104,6 +107,12 @@ impl ExternalFile {
     fn contains(&self, offset: usize) -> bool {
         (self.text.start..=self.text.end).contains(&offset)
     }
+}
+
+/// Returns true if the nodes may not get an imported `cluster-bus-port-protected-mode no`, because
+/// their version lacks the directive or has it as its default.
+fn drops_bus_waiver(version: Version) -> bool {
+    !Config::for_version(version).has_unmet_bus_protection()
 }
 
 pub(crate) fn cluster_version(file: &ScenarioFile) -> Option<Version> {
@@ -129,6 +138,7 @@ impl<'a> Imports<'a> {
             bytes: 0,
             external_files: Vec::new(),
             unrecognised: Vec::new(),
+            is_bus_exempt: false,
         }
     }
 
@@ -220,6 +230,7 @@ impl<'a> Imports<'a> {
         file.config.0.splice(0..0, settings.directives);
         self.skipped_credentials.0.splice(0..0, settings.skipped_credentials);
         self.unrecognised = settings.unrecognised;
+        self.is_bus_exempt |= settings.waives_bus_protection && drops_bus_waiver(version);
         settings.notes
     }
 

@@ -5,14 +5,10 @@
 use crate::file::ScenarioFile;
 use crate::plan::{Plan, PlannedStep};
 use crate::step::{Operation, Step};
-use sim_core::{Release, Since, Version};
-use sim_node::config::{Config, Mode};
+use sim_core::{Release, Version};
 
 /// The entry of `test.unmodelled` that accepts an approximated release.
 const ACCEPTED: &str = "version";
-
-const BUS_PROTECTION: &str = "cluster-bus-port-protected-mode";
-const PROTECTS_BUS_BY_DEFAULT: Since = Since::redis(8, 12);
 
 /// Returns a note for each series that was not compared with a real server, if the scenario
 /// upgrades, mixes or reshards it. Neighbouring series differ most in these operations.
@@ -46,33 +42,7 @@ pub(super) fn notes(plan: &Plan, file: &ScenarioFile) -> Vec<String> {
             release.series_title()
         ));
     }
-    if plan.steps.iter().any(|planned| upgrades_to_protected_bus(plan, planned)) {
-        notes.push(format!(
-            "since Redis 8.12, a cluster node does not start unless `tls-cluster` is `yes` or \
-             `{BUS_PROTECTION}` is `no`. The model does not check this, so make one of these \
-             settings part of the real upgrade"
-        ));
-    }
     notes
-}
-
-/// Returns true if a step upgrades a node to a release that would refuse its configuration.
-fn upgrades_to_protected_bus(plan: &Plan, planned: &PlannedStep) -> bool {
-    let Step::Upgrade(nodes, _) = &planned.step else { return false };
-    let release = planned.upgrade_version().and_then(|name| name.parse().ok());
-    if !release.is_some_and(|release| PROTECTS_BUS_BY_DEFAULT.is_in(release)) {
-        return false;
-    }
-
-    // A placeholder can stand for any node.
-    let is_upgraded = |node| planned.has_runtime_placeholders || nodes.contains(&node);
-    let mut upgraded = plan.roster.all().filter(|&node| is_upgraded(node));
-    upgraded.any(|node| lacks_bus_opt_out(&plan.nodes[node.index()].config))
-}
-
-fn lacks_bus_opt_out(config: &Config) -> bool {
-    let is_opted_out = config.untyped.get(BUS_PROTECTION).is_some_and(|value| value == "no");
-    config.mode == Mode::Cluster && !is_opted_out
 }
 
 /// Returns a release of each series that a node starts with or is upgraded to.

@@ -12,8 +12,8 @@ use crate::process::group::ProcessGroup;
 use crate::process::program::ServerProgram;
 use crate::process::{POLL_INTERVAL, RealServerError, command_in_directory};
 use sim_core::Since;
+use sim_node::config::BUS_PROTECTION;
 
-pub(crate) const DIRECTIVE: &str = "cluster-bus-port-protected-mode";
 /// The arguments with which a protected server starts without TLS.
 pub(crate) const OPT_OUT_ARGUMENTS: [&str; 2] = ["--cluster-bus-port-protected-mode", "no"];
 
@@ -35,13 +35,13 @@ pub(crate) fn is_default(program: &ServerProgram) -> Result<bool, RealServerErro
 
     // A server that has the directive but does not enforce it also names it, in a warning.
     let output = probe(program)?;
-    Ok(output.contains(DIRECTIVE) && !output.contains(ACCEPTED_MESSAGE))
+    Ok(output.contains(BUS_PROTECTION) && !output.contains(ACCEPTED_MESSAGE))
 }
 
 /// Returns true if a redis.conf sets the directive. [`OPT_OUT_ARGUMENTS`] would override that setting.
 pub(crate) fn is_set_in(config: &str) -> bool {
     let mut names = config.lines().filter_map(|line| line.split_whitespace().next());
-    names.any(|name| name.eq_ignore_ascii_case(DIRECTIVE))
+    names.any(|name| name.eq_ignore_ascii_case(BUS_PROTECTION))
 }
 
 /// Runs a program with [`PROBE_ARGUMENTS`], and returns its output.

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::process::bus_protection;
 use crate::process::lockstep::{ProbedProgram, has_random_addresses};
 use crate::virtual_time::RunError;
 use sim_core::{Release, Version};
@@ -108,7 +107,7 @@ impl Servers {
     }
 
     /// Returns a note for each version in a plan that selects a program of another release, such as
-    /// another patch release, and for an upgrade that only works with a setting from the run.
+    /// another patch release.
     #[must_use]
     pub fn substitutions(&self, plan: &Plan) -> Vec<String> {
         let mut notes = Vec::new();
@@ -118,16 +117,6 @@ impl Servers {
             if !matches_release(name, release(program)) && !notes.contains(&note) {
                 notes.push(note);
             }
-        }
-
-        let mut upgrades = plan.steps.iter().filter_map(|planned| self.for_upgrade(planned));
-        if let Some(program) = upgrades.find(|program| program.has_bus_protection()) {
-            notes.push(format!(
-                "{} does not start a cluster node without TLS unless `{}` is `no`. The run sets \
-                 that for nodes whose configuration lacks the directive",
-                program.server(),
-                bus_protection::DIRECTIVE
-            ));
         }
         notes
     }

@@ -27,6 +27,7 @@ pub(crate) fn setup(
         address: address(node),
         config: config.to_owned(),
         nodes_conf: None,
+        is_bus_exempt: false,
     };
     Ok(LockstepSetup {
         seed: Seed(seed),

@@ -6,8 +6,8 @@ use sim_fuzz::{RootCause, RootCauseKind, UpstreamReport};
 use crate::fuzz::catalogue::{SERVERS, measurements};
 use crate::repository::generated_docs::table;
 
-const REDIS: &str = "Redis 8.10.2";
-const VALKEY: &str = "Valkey 9.1.2";
+const REDIS: &str = "Redis 8.12.2";
+const VALKEY: &str = "Valkey 9.2.2";
 
 /// A column of the table of counts. Bugs are divided by their upstream reports.
 #[derive(Clone, Copy, PartialEq)]

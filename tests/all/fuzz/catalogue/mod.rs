@@ -17,13 +17,15 @@ use crate::support::project::Project;
 use crate::support::size::extended;
 
 /// The servers on which every finding is measured, each with its modelled version.
-pub const SERVERS: [(&str, &str); 6] = [
+pub const SERVERS: [(&str, &str); 8] = [
     ("Redis 6.2.14", "6.2.3"),
     ("Redis 7.0.15", "redis-7.0"),
     ("Redis 8.2.3", "redis-8.2"),
     ("Redis 8.10.2", "redis-8.10"),
+    ("Redis 8.12.2", "redis-8.12"),
     ("Valkey 8.1.8", "valkey-8.1"),
     ("Valkey 9.1.2", "valkey-9.1"),
+    ("Valkey 9.2.2", "valkey-9.2"),
 ];
 
 pub fn measurements() -> Vec<Measurement> {

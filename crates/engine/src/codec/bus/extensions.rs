@@ -20,6 +20,7 @@ const HOST_NAME: u16 = 0;
 const HUMAN_NAME: u16 = 1;
 const FORGOTTEN_NODE: u16 = 2;
 const SHARD_ID: u16 = 3;
+const REPLICA_PRIORITY: u16 = 9;
 
 /// Returns true if the sender of a packet supports extensions.
 #[must_use]
@@ -59,6 +60,9 @@ pub(super) fn write(extensions: &Extensions, ids: &Ids) -> EncodedExtensions {
                 out.push(kind, &[name.as_bytes(), b"\0"].concat());
             }
         }
+        if names.replica_priority != 0 {
+            out.push(REPLICA_PRIORITY, &names.replica_priority.to_be_bytes());
+        }
     }
 
     for &(node, seconds) in &extensions.forgotten {
@@ -95,6 +99,7 @@ pub(super) fn read(
         match kind {
             HOST_NAME => names.host = text(content),
             HUMAN_NAME => names.human_nodename = text(content),
+            REPLICA_PRIORITY => names.replica_priority = fields.u32()?,
             FORGOTTEN_NODE => {
                 let node = fields.required_name(ids)?;
                 let seconds = i64::try_from(fields.u64()?).unwrap_or(i64::MAX);
@@ -110,7 +115,7 @@ pub(super) fn read(
         }
     }
 
-    if !names.host.is_empty() || !names.human_nodename.is_empty() {
+    if names != AnnouncedNames::default() {
         extensions.names = Some(Arc::new(names));
     }
     Ok(extensions)

@@ -13,7 +13,8 @@ use std::sync::Arc;
 use crate::codec::bus::extensions::{EncodedExtensions, SUPPORTS_EXTENSIONS};
 use sim_core::{Endpoint, Ids, NodeId, NodeIx, SLOTS, SlotSet};
 use sim_node::{
-    Body, Capabilities, Epoch, Flags, Gossip, GossipSection, HEADER_BYTES, MessageType, Packet,
+    Body, Capabilities, Epoch, Flags, Gossip, GossipSection, HEADER_BYTES, MessageType,
+    NACK_TYPE_NUMBER, NackReason, Packet,
 };
 
 /// The first bytes of every packet.
@@ -113,9 +114,9 @@ pub fn decode(bytes: &[u8], ids: &mut Ids) -> Result<Packet, WireError> {
     if version != VERSION {
         return Err(WireError::Malformed);
     }
-    let DecodedHeader { mut packet, gossip_count, extension_count } = input.header(ids)?;
+    let DecodedHeader { mut packet, gossip_count, extension_count, is_nack } = input.header(ids)?;
 
-    read_body(&mut input, &mut packet, gossip_count, ids)?;
+    read_body(&mut input, &mut packet, gossip_count, is_nack, ids)?;
     if matches!(packet.kind, MessageType::Ping | MessageType::Pong | MessageType::Meet) {
         packet.gossip.extensions = extensions::read(&mut input, extension_count, ids)?;
     }
@@ -141,11 +142,11 @@ pub fn decode_known_parts(bytes: &[u8], ids: &mut Ids) -> Result<Option<Packet>,
         return Err(WireError::Malformed);
     }
 
-    let DecodedHeader { mut packet, gossip_count, .. } = match input.header(ids) {
+    let DecodedHeader { mut packet, gossip_count, is_nack, .. } = match input.header(ids) {
         Err(WireError::UnknownType(_)) => return Ok(None),
         header => header?,
     };
-    read_body(&mut input, &mut packet, gossip_count, ids)?;
+    read_body(&mut input, &mut packet, gossip_count, is_nack, ids)?;
     Ok(Some(packet))
 }
 
@@ -154,6 +155,7 @@ fn read_body(
     input: &mut FieldReader<'_>,
     packet: &mut Packet,
     gossip_count: u16,
+    is_nack: bool,
     ids: &mut Ids,
 ) -> Result<(), WireError> {
     match packet.kind {
@@ -164,7 +166,13 @@ fn read_body(
             }
         }
         MessageType::Fail => packet.body = Body::Fail(input.required_name(ids)?),
-        // The model represents a sharded PUBLISH as `Module`.
+        // The model represents a NACK and a sharded PUBLISH as `Module`.
+        MessageType::Module if is_nack => {
+            let epoch = Epoch(input.u64()?);
+            let [reason, ..] = input.array::<8>()?;
+            let reason = NackReason::from_number(reason).ok_or(WireError::Malformed)?;
+            packet.body = Body::Nack { epoch, reason };
+        }
         MessageType::Publish | MessageType::Module => {
             let channel_len = input.u32()? as usize;
             let message_len = input.u32()? as usize;
@@ -190,6 +198,7 @@ struct DecodedHeader {
     packet: Packet,
     gossip_count: u16,
     extension_count: u16,
+    is_nack: bool,
 }
 
 /// The `CLUSTER_NODE_MULTI_MEET_SUPPORTED` bit of the sender's flags.
@@ -310,6 +319,10 @@ impl FieldWriter {
                 self.name(Some(*node), ids);
                 self.slots(slots);
             }
+            Body::Nack { epoch, reason } => {
+                self.u64(epoch.0);
+                self.bytes(&[*reason as u8, 0, 0, 0, 0, 0, 0, 0]);
+            }
         }
     }
 
@@ -384,11 +397,10 @@ impl<'a> FieldReader<'a> {
         Ok(SlotSet::from_bytes(&self.array::<SLOT_BYTES>()?))
     }
 
-    /// Reads the type field of the header.
-    fn message_type(&mut self) -> Result<MessageType, WireError> {
-        let number = self.u16()?;
-        // The model represents a sharded PUBLISH as `Module`.
-        if usize::from(number) == MessageType::COUNT {
+    /// Interprets the type field of the header.
+    fn message_type(number: u16) -> Result<MessageType, WireError> {
+        // The model represents a sharded PUBLISH and a NACK as `Module`.
+        if [MessageType::COUNT, NACK_TYPE_NUMBER].contains(&number.into()) {
             return Ok(MessageType::Module);
         }
 
@@ -400,7 +412,9 @@ impl<'a> FieldReader<'a> {
     /// Reads the header, starting at the port field.
     fn header(&mut self, ids: &mut Ids) -> Result<DecodedHeader, WireError> {
         let port = self.u16()?;
-        let kind = self.message_type()?;
+        let type_number = self.u16()?;
+        let kind = Self::message_type(type_number)?;
+        let is_nack = usize::from(type_number) == NACK_TYPE_NUMBER;
         let gossip_count = self.u16()?;
 
         let current_epoch = Epoch(self.u64()?);
@@ -440,7 +454,7 @@ impl<'a> FieldReader<'a> {
             gossip,
             body: Body::Empty,
         };
-        Ok(DecodedHeader { packet, gossip_count, extension_count })
+        Ok(DecodedHeader { packet, gossip_count, extension_count, is_nack })
     }
 
     fn gossip(&mut self, ids: &mut Ids) -> Result<Gossip, WireError> {

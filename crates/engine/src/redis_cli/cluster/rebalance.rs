@@ -6,7 +6,7 @@ use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::redis_cli::cluster::atomic::TaskProgress;
 use crate::redis_cli::cluster::check::{NodeList, succeeded};
 use crate::redis_cli::numbers::{atof, to_int};
-use crate::redis_cli::release::MOVES_SLOT_RANGES;
+use crate::redis_cli::release::{FAILS_WITH_SLOT_RANGE, MOVES_SLOT_RANGES};
 use sim_core::{SLOTS, SharedSort, Since};
 
 const REJECTS_MISSING_WEIGHT: Since = Since::redis(7, 0);
@@ -192,7 +192,7 @@ impl<H: Host> ClusterManager<'_, H> {
         Ok(())
     }
 
-    /// Moves a batch like valkey-cli 9.1, which continues after a failed move.
+    /// Moves a batch like valkey-cli 9.1 and later. The former continues after a failed move.
     async fn move_ranges(
         &mut self,
         plan: &[PlannedMove],
@@ -207,6 +207,8 @@ impl<H: Host> ClusterManager<'_, H> {
         let is_complete = self.apply_table(plan, target, MoveMode::Rebalance).await?;
         if is_complete {
             self.print("\n");
+        } else if self.release.has(FAILS_WITH_SLOT_RANGE) {
+            return Err(EarlyExit::Failed);
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use super::table::Batch;
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::redis_cli::cluster::atomic::TaskProgress;
 use crate::redis_cli::numbers::atoi;
-use crate::redis_cli::release::MOVES_SLOT_RANGES;
+use crate::redis_cli::release::{FAILS_WITH_SLOT_RANGE, MOVES_SLOT_RANGES};
 use sim_core::{SLOTS, Slot};
 
 const SOURCES_PROMPT: &str = "Please enter all the source node IDs.\n  \
@@ -58,8 +58,9 @@ impl<H: Host> ClusterManager<'_, H> {
             return self.execute_atomically(&sources, target, &plan).await;
         }
         if self.release.has(MOVES_SLOT_RANGES) {
-            // valkey-cli exits with status 0 even if a move fails.
-            return self.apply_table(&plan, target, MoveMode::Reshard).await.map(drop);
+            let is_complete = self.apply_table(&plan, target, MoveMode::Reshard).await?;
+            let fails = !is_complete && self.release.has(FAILS_WITH_SLOT_RANGE);
+            return if fails { Err(EarlyExit::Failed) } else { Ok(()) };
         }
         self.execute_slot_by_slot(target, &plan).await
     }

@@ -237,7 +237,7 @@ impl Bus {
             }
 
             for slot in first.up_to(last) {
-                let is_won = beats_owner || later::is_released(self, slot);
+                let is_won = beats_owner || later::is_released(self, slot, claim.claimer);
                 if is_won && !self.is_reserved_for_import(slot) {
                     self.add_won_slot(&mut slots, slot, owner);
                 }
@@ -295,10 +295,13 @@ impl Bus {
     ) -> ClaimOutcome {
         if lost_by_my_shard > 0 || later::is_empty_shard_failover(self, claim) {
             // The real server dereferences a null pointer if a replica does not know its master.
-            let Some(master) = self.master_of(self.myself) else { return ClaimOutcome::Crash };
+            let master = self.master_of(self.myself);
+            if master.is_none() && !later::follows_claim_without_master(self) {
+                return ClaimOutcome::Crash;
+            }
 
             // A shard that has lost its last slot follows the new owner.
-            if self.table.peer(master).slot_count == 0 {
+            if master.is_none_or(|master| self.table.peer(master).slot_count == 0) {
                 let may_follow =
                     ctx.config.allow_replica_migration || self.is_failover(claim, lost_by_my_shard);
                 if may_follow && !defect::refuses_demotion(self) {

@@ -26,13 +26,16 @@ fn owner(lab: &mut Lab, at: usize, number: u16) -> Option<usize> {
 
 #[test]
 fn valkey_9_gives_granted_slots_to_an_older_claim() {
-    for (version, winner) in [("valkey-8.1", 0), ("valkey-9.1", 1)] {
+    for (version, target, winner) in
+        [("valkey-8.1", 1, 0), ("valkey-9.1", 2, 1), ("valkey-9.2", 1, 1), ("valkey-9.2", 2, 0)]
+    {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.set_version(sim_core::Version::named(version).unwrap());
         lab.run(300);
+        let target = lab.peer(0, target);
         let bus = &mut lab.node(0).bus;
         bus.table.peer_mut(bus.myself).config_epoch = Epoch(9);
-        bus.set_granted_slots([slot(1)].into_iter().collect());
+        bus.set_granted_slots(vec![(bus.table.node(target), [slot(1)].into_iter().collect())]);
         let ping = claim(&mut lab, 1, 2, [1, 2]);
         lab.deliver(0, 1, &ping);
         assert_eq!([owner(&mut lab, 0, 1), owner(&mut lab, 0, 2)], [Some(winner), Some(0)]);

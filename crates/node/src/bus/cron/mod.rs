@@ -21,7 +21,7 @@
 
 mod fast_paths;
 
-use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo, later, proposed};
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo, later};
 use crate::config::Config;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
@@ -132,8 +132,8 @@ impl Bus {
         let silence = ping_age.min(now - self.table.peer(peer).data_received);
 
         // Only the link may be broken, so close it and let the next run reconnect (§7.4.2).
-        let is_stuck = silence > timeout.half()
-            || proposed::reconnects_on_ping_timeout(self, ping_age, timeout);
+        let is_stuck =
+            silence > timeout.half() || later::reconnects_on_ping_timeout(self, ping_age, timeout);
         if is_stuck && is_link_old {
             self.close_link(ctx, peer);
         }

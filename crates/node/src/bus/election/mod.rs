@@ -53,6 +53,8 @@ pub(crate) struct Election {
     pub(crate) delay: Millis,
     /// The masters whose votes have been counted.
     pub(crate) votes: Vec<NodeIx>,
+    /// The masters that have denied their vote with a NACK. Always empty in Redis 6.2.
+    pub(crate) nacks: Vec<NodeIx>,
     /// True once the vote request has been sent (`failover_auth_sent`).
     pub(crate) auth_sent: bool,
     /// The time at which the request was last sent. Only proposed fixes use this.
@@ -80,6 +82,8 @@ pub(crate) struct Election {
 pub(crate) enum CantFailoverReason {
     /// The replica has been disconnected from its master for too long.
     DataAge,
+    /// The replica has no data, and `cluster-replica-no-failover` is `if-empty`.
+    NoData,
     /// The election delay has not elapsed yet.
     WaitingDelay,
     /// The election timed out.
@@ -96,6 +100,7 @@ impl Election {
             auth_time: Millis::NEVER,
             delay: Millis(0),
             votes: Vec::new(),
+            nacks: Vec::new(),
             auth_sent: false,
             request_time: Millis::NEVER,
             rank: 0,
@@ -111,6 +116,11 @@ impl Election {
     #[must_use]
     pub(crate) fn vote_count(&self) -> u32 {
         self.votes.len() as u32
+    }
+
+    /// Returns true if votes have been requested, and the election has not been reset since.
+    pub(super) fn is_running(&self) -> bool {
+        self.auth_sent && !self.auth_time.is_never()
     }
 
     /// Adds to the delay before the election starts.
@@ -130,6 +140,9 @@ impl Bus {
         };
         if self.is_data_too_old(ctx) || proposed::awaits_first_sync(self, ctx) {
             return self.log_cant_failover(ctx, master, CantFailoverReason::DataAge);
+        }
+        if later::is_too_empty_to_fail_over(self, ctx) {
+            return self.log_cant_failover(ctx, master, CantFailoverReason::NoData);
         }
 
         // Schedule an election if there has been none, or if the last one may be retried.
@@ -212,6 +225,7 @@ impl Bus {
         let timing = ctx.config.timing();
         let jitter = Millis(self.election.rng.below(timing.election_jitter().0 as u32).into());
         self.election.votes.clear();
+        self.election.nacks.clear();
         self.election.auth_sent = false;
 
         if self.manual_failover.in_progress() {
@@ -233,7 +247,8 @@ impl Bus {
         observe::election_scheduled(self, ctx);
         let Election { delay, rank, shard_rank, .. } = self.election;
         let offset = ctx.replication().rank_offset;
-        self.log(ctx, BusLine::ElectionDelayed { delay, rank, shard_rank, offset });
+        let priority = self.replica_priority(self.myself);
+        self.log(ctx, BusLine::ElectionDelayed { delay, rank, shard_rank, offset, priority });
 
         // The siblings need this replica's offset to compute their own ranks.
         self.broadcast_pong(ctx, BroadcastTarget::LocalReplicas);
@@ -373,7 +388,7 @@ impl Bus {
         }
         self.reset_manual_failover(ctx);
 
-        proposed::reset_master_failed_flags(self);
+        later::reset_master_failed_flags(self);
         later::reset_election(self);
         later::verify_keys_after_promotion(self, ctx);
     }

@@ -232,7 +232,7 @@ impl Bus {
         self.log(ctx, line);
         self.table.clear_flags(peer, Flags::FAIL);
         self.todo.add(Todo::UPDATE | Todo::SAVE);
-        proposed::clear_master_failed_flag(self, peer);
+        later::clear_master_failed_flag(self, peer);
         ctx.out.notice(Notice::FailCleared(self.table.node(peer)));
     }
 

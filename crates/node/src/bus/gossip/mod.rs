@@ -177,7 +177,7 @@ impl Bus {
         self.close_link(ctx, peer);
         self.set_peer_endpoint(peer, gossip.endpoint);
         self.table.clear_flags(peer, Flags::NOADDR);
-        later::follow_moved_master(self, ctx, peer, gossiped);
+        later::follow_moved_peer(self, ctx, peer, gossiped);
     }
 
     /// Adds a node discovered through gossip, with the flags and address in its entry (§5.9.3).

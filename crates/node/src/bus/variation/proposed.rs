@@ -4,7 +4,7 @@ use sim_core::{Millis, NodeIx, Rule, SlotSet};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::bus::{Bus, BusCtx, Siblings};
+use crate::bus::{Bus, BusCtx};
 use crate::table::{PeerIx, Table};
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, MessageType, Packet};
@@ -36,17 +36,6 @@ pub(crate) struct ProposedState {
 /// Records the end of a stall, for [`was_recently_isolated`].
 pub(crate) fn note_stall(bus: &mut Bus, now: Millis) {
     bus.proposed_fixes.last_stall_end = now;
-}
-
-/// Returns true if a ping has been pending for so long that its link is reconnected, even if the
-/// peer's own packets still arrive.
-#[inline]
-pub(crate) fn reconnects_on_ping_timeout(
-    bus: &Bus,
-    ping_age: Millis,
-    node_timeout: Millis,
-) -> bool {
-    bus.rules.version.has(Rule::ReconnectOnPingTimeout) && ping_age > node_timeout
 }
 
 /// Returns true if this node must not mark peers as FAIL, because it is new to the cluster or was
@@ -95,21 +84,6 @@ fn append_failed_owners(table: &Table, section: &mut GossipSection) {
     }
 }
 
-/// Stops announcing that this node's master has failed, if `recovered` is that master. Valkey 9.1.2
-/// clears the flag on the master's entry by mistake, so its own stays set.
-pub(crate) fn clear_master_failed_flag(bus: &mut Bus, recovered: PeerIx) {
-    if bus.rules.version.has(Rule::ClearMasterFailFlag) && bus.my_master() == Some(recovered) {
-        bus.siblings.my_master_failed = false;
-    }
-}
-
-/// Forgets which replicas saw the old master fail, after this node's role or master has changed.
-pub(crate) fn reset_master_failed_flags(bus: &mut Bus) {
-    if bus.rules.version.has(Rule::ClearMasterFailFlag) {
-        bus.siblings = Siblings::default();
-    }
-}
-
 // Elections and votes (§8).
 
 /// Returns true if this replica must not be promoted because it has never synced with its master.
@@ -142,11 +116,6 @@ pub(crate) fn record_self_vote(bus: &mut Bus) {
     if bus.rules.version.has(Rule::CandidateSetsLastVoteEpoch) {
         bus.last_vote_epoch = bus.current_epoch;
     }
-}
-
-/// Returns true if votes are ignored because this node has not requested any.
-pub(crate) fn ignores_unrequested_vote(bus: &Bus) -> bool {
-    bus.rules.version.has(Rule::IgnoreUnrequestedVotes) && !bus.election.auth_sent
 }
 
 /// Returns true if the election of a manual failover has waited long enough to be restarted.

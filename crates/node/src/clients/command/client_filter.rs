@@ -37,7 +37,7 @@ enum ClientCriterion<'a> {
     LibraryName(&'a [u8]),
     LibraryVersion(&'a [u8]),
     /// The connection has all of these flags.
-    Flags(&'a [u8]),
+    Flags(&'a [u8], Release),
     /// The connection has all of these capabilities.
     Capabilities(&'a [u8]),
     Database(i64),
@@ -68,7 +68,9 @@ impl ClientCriterion<'_> {
             Self::Name(wanted) => name == Some(wanted),
             Self::LibraryName(wanted) => library_name == Some(wanted),
             Self::LibraryVersion(wanted) => library_version == Some(wanted),
-            Self::Flags(flags) => flags.iter().all(|flag| line.flags().as_bytes().contains(flag)),
+            Self::Flags(flags, release) => {
+                flags.iter().all(|flag| line.flags(release).as_bytes().contains(flag))
+            }
             // The only valid capability is `r`, for redirects.
             Self::Capabilities(capabilities) => {
                 capabilities.is_empty() || client.is_some_and(|client| client.follows_redirects)
@@ -226,7 +228,9 @@ fn parse_criterion<'a>(
         "name" => ClientCriterion::Name(value),
         "lib-name" => ClientCriterion::LibraryName(value),
         "lib-ver" => ClientCriterion::LibraryVersion(value),
-        "flags" => ClientCriterion::Flags(parse_letters(option, name, value, FLAG_LETTERS)?),
+        "flags" => {
+            ClientCriterion::Flags(parse_letters(option, name, value, FLAG_LETTERS)?, release)
+        }
         "capa" => {
             ClientCriterion::Capabilities(parse_letters(option, name, value, CAPABILITY_LETTERS)?)
         }

@@ -19,6 +19,7 @@ const SHOWS_PROTOCOL: Since = Since::redis(7, 0);
 const SHOWS_LIBRARY: Since = Since::redis(7, 2);
 const SHOWS_IO_THREAD: Since = Since::redis(8, 0);
 const SHOWS_TRAFFIC: Since = Since::redis(8, 2).and_valkey(8, 0);
+const SHOWS_PRIORITY: Since = Since::valkey(9, 2);
 const SHOWS_PIPELINING: Since = Since::redis(8, 8);
 
 /// The client type, as used by CLIENT LIST and CLIENT KILL.
@@ -74,10 +75,11 @@ impl ClientLine<'_> {
     }
 
     /// Returns the letters of the `flags` field, or `N` if no flag is set.
-    pub(super) fn flags(&self) -> String {
+    pub(super) fn flags(&self, release: Release) -> String {
         let default_state = Client::default();
         let client = self.client.unwrap_or(&default_state);
         let tracking = client.tracking.as_ref();
+        let is_server = !matches!(self.kind, PeerKind::Normal | PeerKind::Pubsub);
         let letters = [
             (self.kind == PeerKind::Replica, 'S'),
             (self.kind == PeerKind::Master, 'M'),
@@ -93,6 +95,7 @@ impl ClientLine<'_> {
             (client.no_evict, 'e'),
             (client.no_touch, 'T'),
             (self.kind == PeerKind::SlotImport, 'i'),
+            (is_server && SHOWS_PRIORITY.is_in(release), 'H'),
         ];
 
         let flags: String =
@@ -125,7 +128,7 @@ impl ClientLine<'_> {
 
     /// Writes the flags, the database, the subscriptions and the transaction state.
     fn write_state(&self, out: &mut String, client: &Client, release: Release) -> fmt::Result {
-        write!(out, " flags={}", self.flags())?;
+        write!(out, " flags={}", self.flags(release))?;
         if SHOWS_CAPABILITIES.is_in(release) {
             write!(out, " capa={}", if client.follows_redirects { "r" } else { "" })?;
         }

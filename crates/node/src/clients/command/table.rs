@@ -39,13 +39,15 @@ const V8_4: Since = Since::redis(8, 4);
 const V8_6: Since = Since::redis(8, 6);
 const V8_8: Since = Since::redis(8, 8);
 const V8_10: Since = Since::redis(8, 10);
+const V8_12: Since = Since::redis(8, 12);
 const VALKEY_8_0: Since = Since::valkey(8, 0);
 const VALKEY_8_1: Since = Since::valkey(8, 1);
 const VALKEY_9_0: Since = Since::valkey(9, 0);
 const VALKEY_9_1: Since = Since::valkey(9, 1);
+const VALKEY_9_2: Since = Since::valkey(9, 2);
 
 #[rustfmt::skip]
-pub(super) static COMMANDS: [Spec; 306] = with_indices([
+pub(super) static COMMANDS: [Spec; 333] = with_indices([
     // Strings
     command("append", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::append)),
     command("decr", V6_2, 2, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(|db| string::add(db, -1))),
@@ -70,10 +72,10 @@ pub(super) static COMMANDS: [Spec; 306] = with_indices([
     command("stralgo", V6_2, -2, READONLY | MOVABLEKEYS, [0, 0, 0], &["string"], Data(lcs::stralgo)).with_keys(Stralgo),
     command("strlen", V6_2, 2, READONLY | FAST, [1, 1, 1], &["string"], Data(string::strlen)),
     command("substr", V6_2, 4, READONLY, [1, 1, 1], &["string"], Data(string::getrange)),
-    command("delex", V8_4, -2, WRITE | FAST, [1, 1, 1], &["string"], Data(string::delex)),
+    command("delex", V8_4.and_valkey(9, 2), -2, WRITE | FAST, [1, 1, 1], &["string"], Data(string::delex)),
     command("delifeq", VALKEY_9_0, 3, WRITE | FAST, [1, 1, 1], &["string"], Data(string::delifeq)),
     command("digest", V8_4, 2, READONLY | FAST, [1, 1, 1], &["string"], Data(string::digest)),
-    command("increx", V8_8, -2, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::increx)),
+    command("increx", V8_8.and_valkey(9, 2), -2, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::increx)),
     command("msetex", V8_4.and_valkey(9, 1), -4, WRITE | DENYOOM | MOVABLEKEYS, [0, 0, 0], &["string"], Data(string::msetex)).with_keys(NumKeysPairs),
 
     // Bitmaps
@@ -242,8 +244,8 @@ pub(super) static COMMANDS: [Spec; 306] = with_indices([
     command("xrevrange", V6_2, -4, READONLY, [1, 1, 1], &["stream"], Data(|db| stream::range(db, Reverse))),
     command("xsetid", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["stream"], Data(stream::xsetid)).with_options(V7_0),
     command("xtrim", V6_2, -4, WRITE | RANDOM, [1, 1, 1], &["stream"], Data(stream::xtrim)),
-    command("xackdel", V8_2, -6, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xackdel)),
-    command("xdelex", V8_2, -5, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xdelex)),
+    command("xackdel", V8_2.and_valkey(9, 2), -6, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xackdel)),
+    command("xdelex", V8_2.and_valkey(9, 2), -5, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xdelex)),
     command("xcfgset", V8_6, -2, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xcfgset)),
     command("xidmprecord", V8_6, 5, WRITE | DENYOOM | FAST, [1, 1, 1], &["stream"], Data(stream::xidmprecord)),
     command("xnack", V8_8, -7, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xnack)),
@@ -260,6 +262,19 @@ pub(super) static COMMANDS: [Spec; 306] = with_indices([
     name_only("vgetattr", V8_0), name_only("vinfo", V8_0), name_only("vlinks", V8_0), name_only("vrandmember", V8_0),
     name_only("vrem", V8_0), name_only("vsetattr", V8_0), name_only("vsim", V8_0), name_only("vismember", V8_0),
     name_only("vrange", V8_4),
+
+    // Set member expiry, sorted set moves, compressed bitmaps and eviction exemptions
+    name_only("saddex", V8_12), name_only("sexpire", V8_12), name_only("sexpireat", V8_12),
+    name_only("sexpiretime", V8_12), name_only("spersist", V8_12), name_only("spexpire", V8_12),
+    name_only("spexpireat", V8_12), name_only("spexpiretime", V8_12), name_only("spttl", V8_12),
+    name_only("sttl", V8_12), name_only("bzmove", V8_12), name_only("zmove", V8_12),
+    name_only("zmovemember", V8_12), name_only("bitrangeintarray", V8_12), name_only("bless", V8_12),
+
+    // Path hashes
+    name_only("phdel", VALKEY_9_2), name_only("phget", VALKEY_9_2), name_only("phgetall", VALKEY_9_2),
+    name_only("phmget", VALKEY_9_2), name_only("phmset", VALKEY_9_2), name_only("phpathcount", VALKEY_9_2),
+    name_only("phpathdel", VALKEY_9_2), name_only("phpathexists", VALKEY_9_2), name_only("phpathscan", VALKEY_9_2),
+    name_only("phprefixes", VALKEY_9_2), name_only("phscan", VALKEY_9_2), name_only("phset", VALKEY_9_2),
 
     // Keys of any type
     command("copy", V6_2, -3, WRITE | DENYOOM, [1, 2, 1], &["keyspace"], Data(key::copy)),
@@ -397,6 +412,7 @@ pub(super) static COMMANDS: [Spec; 306] = with_indices([
                 "acl|save", "acl|setuser", "acl|users", "acl|whoami",
             ]),
             modelled(V7_0, &["acl|dryrun"]),
+            not_modelled(VALKEY_9_2, &["acl|delrole", "acl|digest", "acl|getrole", "acl|roles", "acl|setrole"]),
         ]),
     command("bgrewriteaof", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Immediate(server::bgrewriteaof)),
     command("bgsave", V6_2, -1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Immediate(server::bgsave)),
@@ -409,6 +425,7 @@ pub(super) static COMMANDS: [Spec; 306] = with_indices([
         .with_queries(&["get", "help"])
         .with_subcommands(&[
             modelled(V6_2, &["config|get", "config|help", "config|resetstat", "config|rewrite", "config|set"]),
+            not_modelled(VALKEY_9_2, &["config|info"]),
         ]),
     command("dbsize", V6_2, 1, READONLY | FAST, [0, 0, 0], &["keyspace"], Data(key::dbsize)),
     command("debug", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(debug::debug))
@@ -455,7 +472,7 @@ pub(super) static COMMANDS: [Spec; 306] = with_indices([
     command("time", V6_2, 1, RANDOM | LOADING | STALE | FAST | QUERY, [0, 0, 0], &[], Immediate(server::time)),
     command("wait", V6_2, 3, NOSCRIPT | QUERY, [0, 0, 0], &["keyspace"], Control(wait::wait)),
     command("waitaof", V7_2, 4, NOSCRIPT | QUERY, [0, 0, 0], &["keyspace"], Control(wait_aof::wait_aof)),
-    name_only("hotkeys", V8_6), name_only("backup", V8_10),
+    name_only("hotkeys", V8_6.and_valkey(9, 2)), name_only("backup", V8_10),
     command("commandlog", VALKEY_8_1, -2, ADMIN | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Immediate(slowlog::commandlog))
         .with_queries(&["get", "len"])
         .with_subcommands(&[

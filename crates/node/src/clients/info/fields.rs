@@ -19,11 +19,13 @@ const REDIS_8_4: Since = Since::redis(8, 4);
 const REDIS_8_6: Since = Since::redis(8, 6);
 const REDIS_8_8: Since = Since::redis(8, 8);
 const REDIS_8_10: Since = Since::redis(8, 10);
+const REDIS_8_12: Since = Since::redis(8, 12);
 const VALKEY: Since = Since::VALKEY;
 const VALKEY_8: Since = Since::valkey(8, 0);
 const VALKEY_8_1: Since = Since::valkey(8, 1);
 const VALKEY_9: Since = Since::valkey(9, 0);
 const VALKEY_9_1: Since = Since::valkey(9, 1);
+const VALKEY_9_2: Since = Since::valkey(9, 2);
 const REDIS_8_6_VALKEY_9: Since = Since::redis(8, 6).and_valkey(9, 0);
 
 /// Each entry is `(first release, anchor, new fields)`. The new fields are inserted before the
@@ -109,6 +111,7 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
     (REDIS_8_6, "expired_stale_perc", &["expired_keys_active"]),
     (VALKEY_9, "expired_stale_perc", &["expired_fields"]),
     (VALKEY_9, "expired_time_cap_reached_count", &["expired_keys_with_volatile_items_stale_perc"]),
+    (REDIS_8_12, "keyspace_hits", &["blessed_keys"]),
     (REDIS_7, "keyspace_hits", &["evicted_clients"]),
     (REDIS_7_4_VALKEY_8, "keyspace_hits", &["evicted_scripts"]),
     (REDIS_7, "keyspace_hits", &["total_eviction_exceeded_time", "current_eviction_exceeded_time"]),
@@ -153,6 +156,20 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
             "slowlog_commands_time_ms_sum",
         ],
     ),
+    (
+        REDIS_8_12,
+        "total_connections_received$",
+        &["slow_command_off_cpu_events", "eventloop_off_cpu_events"],
+    ),
+    (
+        VALKEY_9_2,
+        "total_connections_received$",
+        &[
+            "eventloop_priority_cycles",
+            "eventloop_priority_duration_sum",
+            "eventloop_priority_duration_cmd_sum",
+        ],
+    ),
     (REDIS_8_10, "total_connections_received$", &["hash_templates", "hash_template_keys"]),
     (
         REDIS_7_4_VALKEY,
@@ -166,6 +183,10 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
     ),
     (REDIS_8_6_VALKEY_9, "total_connections_received$", &["acl_access_denied_tls_cert"]),
     (VALKEY_9_1, "total_connections_received$", &["acl_access_denied_db"]),
+    (VALKEY_9_2, "cluster_connections", &["connected_priority_clients"]),
+    (VALKEY_9_2, "sync_full", &["rejected_priority_connections"]),
+    (VALKEY_9_2, "rdb_last_save_time", &["rdb_current_bgsave_type", "rdb_last_bgsave_type"]),
+    (VALKEY_9_2, "loading$", &["forkless_estimated_seconds_remaining"]),
     (VALKEY_8, "master_failover_state", &["replicas_waiting_psync"]),
     (VALKEY_9_1, "used_cpu_sys$", &["used_active_time_main_thread"]),
 ];
@@ -213,7 +234,10 @@ fn value(node: &Node, name: &str) -> String {
         "listener0" => format!("name=tcp,bind={},port={}", node.process.ip, node.config.port),
         "monotonic_clock" => "POSIX clock_gettime".to_owned(),
         "used_memory_vm_total_human" => memory::bytes_to_human(2 * memory::LUA_MEMORY_BYTES as u64),
-        "paused_reason" | "paused_actions" => "none".to_owned(),
+        "paused_reason" | "paused_actions" | "rdb_current_bgsave_type" | "rdb_last_bgsave_type" => {
+            "none".to_owned()
+        }
+        "forkless_estimated_seconds_remaining" => "-1".to_owned(),
         _ => numeric_value(node, name).to_string(),
     }
 }

@@ -25,6 +25,8 @@ use sim_store::keys::rdb::{LoadError, RdbFormat};
 use sim_store::keys::{Ballast, Dump, Keyspace, USED_MEM_AT_CREATION};
 
 const LOGS_CLEANING: Since = Since::valkey(9, 0);
+/// A key that active expiry deletes counts towards the save points.
+const COUNTS_EXPIRY_AS_CHANGE: Since = Since::valkey(9, 2);
 const VERSION_LABEL: ByRelease<&str> = ByRelease("version", &[(Since::VALKEY, "Valkey version")]);
 pub(super) const AOF_IS_MULTI_PART: Since = Since::redis(7, 0);
 pub(super) const AOF_RECORDS_OFFSET: Since = Since::redis(8, 0);
@@ -484,6 +486,9 @@ impl Node {
         let mut expired = self.expired_keys(now);
         expired.retain(|key| !self.is_incoming(Slot::of_key(key)));
         self.server.stats.update_stale_ratio(expired.len(), keys_with_ttl);
+        if COUNTS_EXPIRY_AS_CHANGE.is_in(self.config.version.release()) {
+            self.server.storage.dirty += expired.len() as u64;
+        }
         for key in expired {
             self.expire(ctx, &key);
         }

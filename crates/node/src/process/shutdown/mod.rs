@@ -12,6 +12,7 @@ use crate::persistence::child::ChildTask;
 use crate::persistence::storage::LUA_IS_A_MODULE;
 use crate::replication::downstream::Replica;
 use crate::table::PeerIx;
+use crate::wire::flags::Flags;
 use crate::wire::replication::StreamCommand;
 use sim_core::{Millis, Rule, Since, args};
 
@@ -263,11 +264,13 @@ impl Node {
             return;
         }
 
+        let skips_nofailover = self.config.version.has(Rule::ShutdownFailoverSkipsNofailover);
         let successor = replicas
             .iter()
             .rev()
             .filter(|replica| replica.stage.is_online() && self.is_in_sync(replica))
-            .find_map(|replica| self.cluster_node_of(ctx, replica));
+            .filter_map(|replica| self.cluster_node_of(ctx, replica))
+            .find(|&peer| !skips_nofailover || !self.bus.table.flags(peer).any(Flags::NOFAILOVER));
         let Some(successor) = successor else {
             notice!(
                 self,

@@ -36,6 +36,8 @@ pub(super) struct ConfSettings {
     pub(super) notes: Vec<String>,
     /// The ignored lines that may matter to a real cluster.
     pub(super) unrecognised: Vec<String>,
+    /// True if `cluster-bus-port-protected-mode` is `no`, even if the version lacks the directive.
+    pub(super) waives_bus_protection: bool,
 }
 
 /// Parses a redis.conf and all files that it includes, for nodes of the given version.
@@ -63,6 +65,7 @@ pub(super) fn read(
         notes: Vec::new(),
         depth: 0,
         has_cycle: false,
+        waives_bus_protection: false,
     };
     reader.read(text);
     for users in &reader.users {
@@ -70,12 +73,18 @@ pub(super) fn read(
     }
 
     let ConfReader {
-        directives, skipped_credentials, not_modelled, unrecognised, mut notes, ..
+        directives,
+        skipped_credentials,
+        not_modelled,
+        unrecognised,
+        mut notes,
+        waives_bus_protection,
+        ..
     } = reader;
     if !not_modelled.is_empty() {
         notes.insert(0, format!("redis.conf: not modelled: {}", not_modelled.join(", ")));
     }
-    ConfSettings { directives, skipped_credentials, notes, unrecognised }
+    ConfSettings { directives, skipped_credentials, notes, unrecognised, waives_bus_protection }
 }
 
 /// Builds a directive whose name and value divide the span of their line.
@@ -117,6 +126,7 @@ struct ConfReader<'a, 'f> {
     notes: Vec<String>,
     depth: usize,
     has_cycle: bool,
+    waives_bus_protection: bool,
 }
 
 impl ConfReader<'_, '_> {
@@ -169,6 +179,13 @@ impl ConfReader<'_, '_> {
         }
 
         let directive = located_directive(name, values.join(" "), span);
+        let is_enabled = directive.value.value.eq_ignore_ascii_case("yes");
+        if directive.is("tls-cluster") {
+            self.imports.is_bus_exempt |= is_enabled;
+        } else if directive.is(config::BUS_PROTECTION) {
+            self.waives_bus_protection = !is_enabled;
+        }
+
         if let Some(name) = credentials::portable_name(&directive.name.value) {
             return self.add_credential(name, directive);
         }

@@ -25,7 +25,7 @@ use crate::source::{ByteSpan, Source};
 use crate::units;
 use sim_core::{Defects, Endpoint, NodeId, SLOTS, Version, Wall};
 use sim_engine::{InitialMaster, InitialTopology, NodeNo};
-use sim_node::config::{Config, Mode, rewrite};
+use sim_node::config::{BUS_PROTECTION, Config, Mode, rewrite};
 
 const BUS_OFFSET: u16 = Endpoint::BUS_PORT_OFFSET;
 const PORT_MAX: u16 = u16::MAX - BUS_OFFSET;
@@ -624,6 +624,13 @@ impl<'a, 's> Builder<'a, 's> {
         let is_explicit = lines.iter().any(|(name, _)| name.eq_ignore_ascii_case(CLUSTER_ENABLED));
         if config.mode == Mode::Cluster && !is_explicit {
             lines.insert(1, (CLUSTER_ENABLED.to_owned(), "yes".to_owned()));
+        }
+
+        // A cluster that runs on Redis 8.12 cannot lack this line. An upgrade does not add it.
+        let is_stated = lines.iter().any(|(name, _)| name.eq_ignore_ascii_case(BUS_PROTECTION));
+        if config.has_unmet_bus_protection() && !is_stated {
+            config.untyped.insert(BUS_PROTECTION, "no".to_owned());
+            lines.push((BUS_PROTECTION.to_owned(), "no".to_owned()));
         }
 
         config.lines = lines.iter().flat_map(|(name, value)| rewrite::lines(name, value)).collect();

@@ -12,7 +12,7 @@ const UNRESTRICTED: &str = "
     cluster-replica-no-failover cluster-replica-validity-factor cluster-require-full-coverage cluster-slave-no-failover
     cluster-slave-validity-factor cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len
     cluster-slot-migration-write-pause-timeout cluster-slot-stats-enabled slot-migration-max-failover-repl-bytes
-    availability-zone
+    availability-zone cluster-replica-priority
 
     dual-channel-replication-enabled masterauth masteruser min-replicas-max-lag min-replicas-to-write min-slaves-max-lag
     min-slaves-to-write primaryauth primaryuser propagation-error-behavior repl-backlog-size repl-backlog-ttl

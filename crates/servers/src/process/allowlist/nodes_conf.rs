@@ -9,7 +9,7 @@ use sim_core::text::split_args;
 /// than this, since even listing every slot individually takes only 90 kB.
 const LINE_BYTES_MAX: usize = 128 << 10;
 /// Auxiliary fields that contain no address.
-const AUXILIARY_FIELDS: &str = "availability-zone nodename shard-id";
+const AUXILIARY_FIELDS: &str = "availability-zone nodename replica-priority shard-id";
 
 impl Allowlist {
     /// Checks that every address on a nodes.conf line belongs to one of the run's nodes.

@@ -38,6 +38,8 @@ pub struct LockstepNodeSetup {
     /// The contents of redis.conf, which must pass the allowlist.
     pub config: String,
     pub nodes_conf: Option<String>,
+    /// True if the node that the server stands for satisfies the bus protection, as with TLS.
+    pub is_bus_exempt: bool,
 }
 
 /// A server that exited or crashed, other than through [`Cluster::kill`](super::LockstepCluster::kill).
@@ -60,6 +62,7 @@ pub(super) struct LockstepNode {
     pub(super) log: LogFollower,
     pub(super) clock: WallClock,
     start_count: u64,
+    waives_bus_protection: bool,
 }
 
 #[derive(Debug)]
@@ -145,6 +148,8 @@ impl LockstepNode {
             disk: NodeDisk::new(node_directory)?,
             clock: WallClock::new(start),
             start_count: 0,
+            // As in the model, a node that starts out protected has the waiver, and an upgrade adds none.
+            waives_bus_protection: setup.is_bus_exempt || setup.program.has_bus_protection(),
         })
     }
 
@@ -219,7 +224,7 @@ impl LockstepNode {
 
     /// Decides for each start, because an upgrade changes the program and CONFIG REWRITE the file.
     fn needs_bus_protection_opt_out(&self) -> bool {
-        if !self.program.has_bus_protection() {
+        if !self.waives_bus_protection || !self.program.has_bus_protection() {
             return false;
         }
         let config = self.disk.read("redis.conf").unwrap_or_default();
@@ -300,8 +305,11 @@ impl LockstepNode {
         self.log.update();
 
         for line in self.log.text()[known..].lines() {
-            // Redis 6.2 has no function from which the library could get this name.
-            if let Some((_, clock)) = line.split_once(" * monotonic clock: ") {
+            // Redis 6.2 has no function from which the library could get this name. Redis 8.12 uses
+            // the same prefix to explain why it does not use a hardware clock.
+            if self.program.server().version.starts_with("6.")
+                && let Some((_, clock)) = line.split_once(" * monotonic clock: ")
+            {
                 self.program.check_clock(clock)?;
             }
             if let Some(problem) = HostProblem::from_log_line(line) {

@@ -53,6 +53,7 @@ pub(super) fn prepare(
             address: node.address,
             config: files.config.clone(),
             nodes_conf: files.nodes_conf.clone(),
+            is_bus_exempt: node.config.is_bus_exempt,
         });
     }
     let setup = LockstepSetup { seed, start, network: plan.header.network.clone(), nodes };

@@ -3,6 +3,7 @@
 use crate::commands::string::options::Expiry;
 use crate::commands::string::write;
 use crate::commands::{CommandError, CommandResult, Db, EventClass, TimeUnit};
+use sim_core::Since;
 use sim_core::resp3::Reply;
 use sim_core::text::{LongDouble, ParsedLongDouble, number};
 
@@ -232,6 +233,11 @@ impl<'a> IncrexOptions<'a> {
 
 /// Implements `INCREX key [BYINT n|BYFLOAT n] [LBOUND n] [UBOUND n] [SATURATE] [expiry] [ENX]`.
 pub fn increx(db: &mut Db<'_>) -> CommandResult {
+    // Valkey's command of this name has other options and replies.
+    if Since::VALKEY.is_in(db.release) {
+        return Err(CommandError::not_modelled("increx"));
+    }
+
     let options = IncrexOptions::parse(db)?;
     let (result, event) = match options.step.unwrap_or(IncrexStep::Integer(1)) {
         IncrexStep::Integer(step) => (options.add_integer(db, step)?, "incrby"),

@@ -18,7 +18,9 @@ const VERSION: ByRelease<u16> = ByRelease(
         (Since::redis(8, 6), 13),
         (Since::redis(8, 8), 14),
         (Since::redis(8, 10), 15),
+        (Since::redis(8, 12), 17),
         (Since::valkey(9, 0), FIRST_VALKEY_VERSION),
+        (Since::valkey(9, 2), 81),
     ],
 );
 /// The last version that both Redis and Valkey write.
@@ -177,23 +179,26 @@ mod tests {
     #[test]
     fn each_release_loads_the_same_files_as_the_real_server() {
         for (name, is_relaxed, expected) in [
-            ("6.2.3", false, "x-------------"),
-            ("redis-7.0", false, "xx------------"),
-            ("redis-7.2", false, "xxx------xxx--"),
-            ("redis-7.4", false, "xxxxxx---xxx--"),
-            ("redis-8.0", false, "xxxxxx---xxx--"),
-            ("redis-8.2", false, "xxxxxx---xxx--"),
-            ("redis-8.6", false, "xxxxxxx--xxx--"),
-            ("redis-8.8", false, "xxxxxxxx-xxx--"),
-            ("redis-8.10", false, "xxxxxxxxxxxx--"),
-            ("valkey-7.2", false, "xxx------xxx--"),
-            ("valkey-8.0", false, "xxx------xxx--"),
-            ("valkey-8.1", false, "xxx------xxx--"),
-            ("valkey-8.1", true, "xxx------xxxxx"),
-            ("valkey-9.0", false, "xxx------xxxxx"),
-            ("valkey-9.0", true, "xxxxxxxxxxxxxx"),
-            ("valkey-9.1", false, "xxx------xxxxx"),
-            ("valkey-9.1", true, "xxxxxxxxxxxxxx"),
+            ("6.2.3", false, "x---------------"),
+            ("redis-7.0", false, "xx--------------"),
+            ("redis-7.2", false, "xxx-------xxx---"),
+            ("redis-7.4", false, "xxxxxx----xxx---"),
+            ("redis-8.0", false, "xxxxxx----xxx---"),
+            ("redis-8.2", false, "xxxxxx----xxx---"),
+            ("redis-8.6", false, "xxxxxxx---xxx---"),
+            ("redis-8.8", false, "xxxxxxxx--xxx---"),
+            ("redis-8.10", false, "xxxxxxxxx-xxx---"),
+            ("redis-8.12", false, "xxxxxxxxxxxxx---"),
+            ("valkey-7.2", false, "xxx-------xxx---"),
+            ("valkey-8.0", false, "xxx-------xxx---"),
+            ("valkey-8.1", false, "xxx-------xxx---"),
+            ("valkey-8.1", true, "xxx-------xxxxxx"),
+            ("valkey-9.0", false, "xxx-------xxxxx-"),
+            ("valkey-9.0", true, "xxxxxxxxxxxxxxxx"),
+            ("valkey-9.1", false, "xxx-------xxxxx-"),
+            ("valkey-9.1", true, "xxxxxxxxxxxxxxxx"),
+            ("valkey-9.2", false, "xxx-------xxxxxx"),
+            ("valkey-9.2", true, "xxxxxxxxxxxxxxxx"),
         ] {
             let loader = RdbLoader { release: release(name), is_relaxed };
             let writers = Version::one_per_series().map(|(_, version)| version.release());

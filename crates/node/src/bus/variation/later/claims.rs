@@ -21,6 +21,8 @@ rule_predicates! {
     replicates_open_slots = Rule::ReplicateSetslot;
     /// Any claim wins the slots that this node has granted in an atomic migration.
     releases_granted_slots = Rule::GrantedSlotsIgnoreEpochs;
+    /// A replica that does not know its master counts as a member of a shard without slots.
+    follows_claim_without_master = Rule::FollowClaimWithoutMaster;
     /// A master that gives away its last slot with SETSLOT replicates the new owner.
     demotes_on_last_setslot = Rule::DemoteOnLastSetslot;
     /// An imported slot is broadcast only once `nodes.conf` is saved. A paused command runs after
@@ -37,6 +39,21 @@ pub(crate) fn broadcast_new_epoch(bus: &mut Bus) {
     if bus.rules.version.has(Rule::BroadcastEpochBump) {
         bus.todo.add(Todo::TELL_ALL);
     }
+}
+
+/// Raises `currentEpoch` to the highest config epoch of any peer, so that one bump overtakes it.
+/// Returns true if this node's config epoch is not above that one.
+pub(crate) fn catch_up_with_peer_epochs(bus: &mut Bus, ctx: &mut BusCtx<'_>) -> bool {
+    if !bus.rules.version.has(Rule::BumpEpochOnTie) {
+        return false;
+    }
+
+    let peers = bus.table.order().iter().filter(|&&peer| peer != bus.myself);
+    let highest = peers.map(|&peer| bus.table.peer(peer).config_epoch).max().unwrap_or_default();
+    if highest > bus.current_epoch {
+        bus.set_current_epoch(ctx, highest);
+    }
+    bus.table.peer(bus.myself).config_epoch <= highest
 }
 
 /// Records the slots that a node owns but no longer claims.
@@ -73,17 +90,20 @@ pub(crate) fn omit_unclaimed_slots(bus: &Bus, slots: &mut Arc<SlotSet>) {
     }
 }
 
-/// Returns true if any claim to `slot` wins, regardless of config epochs.
+/// Returns true if the claim of `claimer` to `slot` wins, regardless of config epochs.
 #[inline]
-pub(crate) fn is_released(bus: &Bus, slot: Slot) -> bool {
+pub(crate) fn is_released(bus: &Bus, slot: Slot, claimer: PeerIx) -> bool {
+    let accepts_any_claimer = !bus.rules.version.has(Rule::GrantSlotsOnlyToTarget);
     is_unclaimed(bus, slot)
-        || bus.granted_slots.as_ref().is_some_and(|granted| granted.contains(slot))
+        || bus.granted_slots.iter().any(|(target, granted)| {
+            granted.contains(slot) && (accepts_any_claimer || *target == bus.table.node(claimer))
+        })
 }
 
 /// Returns true if [`is_released`] holds for any slot.
 #[inline]
 pub(crate) fn has_released_slots(bus: &Bus) -> bool {
-    bus.unclaimed_slots.is_some() || bus.granted_slots.is_some()
+    bus.unclaimed_slots.is_some() || !bus.granted_slots.is_empty()
 }
 
 /// Returns true if the claimer has been promoted in this node's shard, which has no slots.
@@ -130,7 +150,8 @@ pub(crate) fn moved_range(
     }
     let old_owner = bus.slots.owner(first)?;
 
-    let changes_owner = bus.claim_supersedes(claim, old_owner) || is_released(bus, first);
+    let changes_owner =
+        bus.claim_supersedes(claim, old_owner) || is_released(bus, first, claim.claimer);
     if !changes_owner || bus.same_shard(old_owner, claim.claimer) || is_unclaimed(bus, first) {
         return None;
     }

@@ -1,10 +1,13 @@
 //! Later changes to elections, votes and manual failovers (§8).
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
+use crate::config::Config;
 use crate::effect::notice::VoteDenial;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_core::{Millis, Rule};
+use sim_core::{Millis, Rule, Since};
+
+const HAS_IF_EMPTY: Since = Since::valkey(9, 2);
 
 rule_predicates! {
     /// A replica also replaces a master that has no slots.
@@ -27,11 +30,41 @@ pub(crate) fn starts_election_immediately(bus: &Bus, now: Millis) -> bool {
     bus.rules.version.has(Rule::ResetElectionState) && now >= bus.election.auth_time
 }
 
-/// Returns true if a sibling with this replica's offset ranks first because its ID is smaller.
+/// Returns true if a sibling with this replica's offset ranks first because its
+/// `cluster-replica-priority`, or else its ID, is smaller.
 pub(crate) fn wins_rank_tie(bus: &Bus, ctx: &BusCtx<'_>, sibling: PeerIx) -> bool {
+    let key = |peer| (bus.replica_priority(peer), bus.id_of(ctx.ids, peer));
     bus.rules.version.has(Rule::BreakRankTiesById)
         && bus.table.peer(sibling).repl_offset == ctx.replication().rank_offset
-        && bus.id_of(ctx.ids, sibling) < bus.id_of(ctx.ids, bus.myself)
+        && key(sibling) < key(bus.myself)
+}
+
+/// Returns true if `cluster-replica-no-failover if-empty` prevents an automatic failover.
+pub(crate) fn is_too_empty_to_fail_over(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
+    ctx.config.no_failover_if_empty
+        && HAS_IF_EMPTY.is_in(bus.rules.version.release())
+        && !bus.manual_failover.is_ready()
+        && ctx.replication().rank_offset == 0
+}
+
+/// Acts on the cluster settings that CONFIG SET has changed, instead of leaving them to the cron.
+pub(crate) fn apply_changed_settings(bus: &mut Bus, old: &Config, new: &Config) {
+    if !bus.rules.version.has(Rule::ApplyClusterSettingsAtOnce) {
+        return;
+    }
+
+    bus.sync_nofailover(new);
+    if old.replica_no_failover && !new.replica_no_failover {
+        bus.todo.add(Todo::FAILOVER);
+    }
+    if old.require_full_coverage != new.require_full_coverage {
+        bus.todo.add(Todo::UPDATE);
+    }
+}
+
+/// Returns true if votes are ignored because this node has no request outstanding.
+pub(crate) fn ignores_unrequested_vote(bus: &Bus) -> bool {
+    bus.rules.version.has(Rule::IgnoreUnrequestedVotes) && !bus.election.is_running()
 }
 
 /// Adjusts a newly scheduled automatic election. It waits for other failed shards and for replicas
@@ -119,15 +152,21 @@ fn skip_delay_if_best(bus: &mut Bus, ctx: &mut BusCtx<'_>, master: PeerIx, line:
 
 /// Returns true if this replica sets FORCEACK in an automatic failover.
 pub(crate) fn sets_force_ack(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
-    bus.rules.version.has(Rule::BestReplicaForcesVotes)
-        && bus.my_master().is_some_and(|master| bus.is_best_replica(ctx, master))
+    let version = bus.rules.version;
+    let Some(master) = bus.my_master() else { return false };
+
+    // By now, a voter that can reach the master has cleared its FAIL flag for a good reason.
+    let failed_for = ctx.now.millis() - bus.table.history(master).fail_time;
+    if version.has(Rule::ForcedVotesExpire) && failed_for > ctx.config.timing().fail_undo_time() {
+        return false;
+    }
+    version.has(Rule::BestReplicaForcesVotes) && bus.is_best_replica(ctx, master)
 }
 
 /// Abandons the current election if a rival's config epoch has caught up with the election's epoch.
 /// At that point, the election can no longer be won.
 pub(crate) fn abandon_stale_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, rival: PeerIx) {
-    let is_running = bus.election.auth_sent && !bus.election.auth_time.is_never();
-    if !bus.rules.version.has(Rule::ResetElectionState) || !is_running {
+    if !bus.rules.version.has(Rule::ResetElectionState) || !bus.election.is_running() {
         return;
     }
 

@@ -1,7 +1,7 @@
 //! Later changes to failure detection (§6).
 
 use super::is_valkey_before;
-use crate::bus::{Bus, BusCtx, Todo};
+use crate::bus::{Bus, BusCtx, Siblings, Todo};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use sim_core::{Millis, Rule, Since};
@@ -11,7 +11,11 @@ const NOADDR_CLEARS_PFAIL: Since = Since::valkey(9, 0);
 /// A report is removed even if its sender no longer owns slots.
 const REVOKES_REPORTS: Since = Since::valkey(8, 1);
 
+/// A replica that switches to a failed master announces that failure.
+const REPORTS_FAILED_NEW_MASTER: Since = Since::valkey(9, 2);
+
 const LOGS_SUSPICIONS: Since = Since::valkey(8, 0);
+const VOTERS_LOG_SUSPICIONS: Since = Since::valkey(9, 2);
 
 rule_predicates! {
     /// A node without an address is marked as FAIL without a quorum.
@@ -29,7 +33,19 @@ pub(crate) fn reads_reports_from_replicas(bus: &Bus) -> bool {
 
 /// Returns true if this node logs PFAIL at the `notice` level.
 pub(crate) fn logs_pfail_as_notice(bus: &Bus) -> bool {
-    LOGS_SUSPICIONS.is_in(bus.rules.version.release()) && !bus.owns_slots(bus.myself)
+    let since = if bus.owns_slots(bus.myself) { VOTERS_LOG_SUSPICIONS } else { LOGS_SUSPICIONS };
+    since.is_in(bus.rules.version.release())
+}
+
+/// Returns true if a ping has been pending for so long that its link is reconnected, even if the
+/// peer's own packets still arrive.
+#[inline]
+pub(crate) fn reconnects_on_ping_timeout(
+    bus: &Bus,
+    ping_age: Millis,
+    node_timeout: Millis,
+) -> bool {
+    bus.rules.version.has(Rule::ReconnectOnPingTimeout) && ping_age > node_timeout
 }
 
 /// Returns true if this node checks for a quorum as soon as it flags a peer as PFAIL.
@@ -86,11 +102,36 @@ pub(crate) fn react_to_master_failure(bus: &mut Bus, failed: PeerIx) {
         return;
     }
 
-    let version = bus.rules.version;
-    bus.siblings.my_master_failed =
-        version.has(Rule::BestReplicaSkipsDelay) || version.has(Rule::BestReplicaForcesVotes);
-    if version.has(Rule::StartFailoverOnFail) {
+    bus.siblings.my_master_failed = announces_master_failure(bus);
+    if bus.rules.version.has(Rule::StartFailoverOnFail) {
         bus.todo.add(Todo::FAILOVER);
+    }
+}
+
+fn announces_master_failure(bus: &Bus) -> bool {
+    let version = bus.rules.version;
+    version.has(Rule::BestReplicaSkipsDelay) || version.has(Rule::BestReplicaForcesVotes)
+}
+
+/// Stops announcing that this node's master has failed, if `recovered` is that master. Valkey 9.1.2
+/// clears the flag on the master's entry by mistake, so its own stays set.
+pub(crate) fn clear_master_failed_flag(bus: &mut Bus, recovered: PeerIx) {
+    if bus.rules.version.has(Rule::ClearMasterFailFlag) && bus.my_master() == Some(recovered) {
+        bus.siblings.my_master_failed = false;
+    }
+}
+
+/// Forgets which replicas saw the old master fail, after this node's role or master has changed.
+pub(crate) fn reset_master_failed_flags(bus: &mut Bus) {
+    if !bus.rules.version.has(Rule::ClearMasterFailFlag) {
+        return;
+    }
+
+    bus.siblings = Siblings::default();
+    if REPORTS_FAILED_NEW_MASTER.is_in(bus.rules.version.release())
+        && bus.my_master().is_some_and(|master| bus.table.flags(master).any(Flags::FAIL))
+    {
+        bus.siblings.my_master_failed = announces_master_failure(bus);
     }
 }
 

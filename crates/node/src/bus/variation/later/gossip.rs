@@ -61,8 +61,12 @@ pub(crate) fn freezes_pong_time(bus: &Bus, peer: PeerIx) -> bool {
         && FAILING_NODES_KEEP_PONG_TIME.is_in(bus.rules.version.release())
 }
 
-/// Points replication at a peer's gossiped address, if the peer is this node's master.
-pub(crate) fn follow_moved_master(bus: &Bus, ctx: &mut BusCtx<'_>, peer: PeerIx, to: Endpoint) {
+/// Saves a peer's gossiped address, and points replication at it if the peer is this node's master.
+pub(crate) fn follow_moved_peer(bus: &mut Bus, ctx: &mut BusCtx<'_>, peer: PeerIx, to: Endpoint) {
+    if bus.rules.version.has(Rule::SaveGossipedAddress) {
+        bus.todo.add(Todo::SAVE | Todo::UPDATE);
+    }
+
     let is_my_master = !bus.is_master() && bus.my_master() == Some(peer);
     if is_my_master && bus.rules.version.has(Rule::FollowGossipedAddress) {
         ctx.push_decision(Decision::UpdateMasterAddress(to));
@@ -91,11 +95,14 @@ pub(crate) fn save_nofailover_change(bus: &mut Bus, config: &Config) {
     }
 }
 
-/// Adds the MASTER_FAILED flag to a packet, if this node has it.
+/// Adds the MASTER_FAILED flag to a packet, if this node has it, and ACCEPTS_NACK where it matters.
 #[inline]
 pub(crate) fn extend_header(bus: &Bus, packet: &mut Packet) {
     if bus.siblings.my_master_failed {
         packet.flags.set(Flags::MASTER_FAILED);
+    }
+    if packet.kind == MessageType::AuthRequest && super::uses_nacks(bus) {
+        packet.flags.set(Flags::ACCEPTS_NACK);
     }
 }
 

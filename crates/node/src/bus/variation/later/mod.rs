@@ -7,6 +7,7 @@ mod election;
 mod failure;
 mod gossip;
 mod membership;
+mod nack;
 mod roles;
 
 pub(crate) use claims::*;
@@ -14,6 +15,7 @@ pub(crate) use election::*;
 pub(crate) use failure::*;
 pub(crate) use gossip::*;
 pub(crate) use membership::*;
+pub(crate) use nack::*;
 pub(crate) use roles::*;
 
 use crate::bus::Bus;

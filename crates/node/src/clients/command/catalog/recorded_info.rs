@@ -23,8 +23,10 @@ const RELEASE_TAG: ByRelease<char> = ByRelease(
         (Since::redis(8, 0), 'b'),
         (Since::redis(8, 4), 'd'),
         (Since::redis(8, 8), 'c'),
+        (Since::redis(8, 12), 'e'),
         (Since::valkey(8, 0), 'v'),
         (Since::valkey(9, 0), 'w'),
+        (Since::valkey(9, 2), 'x'),
     ],
 );
 

@@ -16,6 +16,7 @@ use sim_store::commands::CommandResult;
 use sim_store::commands::error::text;
 
 const FAILOVER_TAKES_REPLICAID: Since = Since::valkey(9, 0);
+const SURVIVES_TAKEOVER_DURING_IMPORT: Since = Since::valkey(9, 2);
 const MEET_ERRORS_OMIT_TCP: Since = Since::redis(7, 2);
 const MEET_CHECKS_PORTS: Since = Since::valkey(8, 1);
 const REPLICATE_IS_IDEMPOTENT: Since = Since::valkey(8, 0);
@@ -190,7 +191,11 @@ pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn start_failover(call: &mut CommandCall<'_, '_>, mode: FailoverMode) -> CommandResult {
-    if mode == FailoverMode::Takeover && !call.node.is_master() && call.node.has_import_job() {
+    if mode == FailoverMode::Takeover
+        && !call.node.is_master()
+        && call.node.has_import_job()
+        && !SURVIVES_TAKEOVER_DURING_IMPORT.is_in(call.release())
+    {
         call.ctx.out.known_differences.note(KnownDifference::CrashDuringImport);
     }
 

@@ -85,8 +85,7 @@ fn eligible_replicas(call: &CommandCall<'_, '_>) -> usize {
 /// Returns true for a SETSLOT that online replicas have yet to acknowledge.
 fn must_wait_for_replicas(call: &CommandCall<'_, '_>) -> bool {
     let bus = &call.node.bus;
-    let version = &bus.rules.version;
-    if !version.has(Rule::ReplicateSetslot) || !version.has(Rule::SetslotWaitsForReplicas) {
+    if !bus.rules.version.has(Rule::ReplicateSetslot) || !waits_for_replicas(call) {
         return false;
     }
     if call.args.len() < 4 || !call.arg_equals(1, "setslot") {
@@ -98,6 +97,13 @@ fn must_wait_for_replicas(call: &CommandCall<'_, '_>) -> bool {
         && eligible_replicas(call) > 0;
     has_online_replica
         && call.node.clients.get(call.client).is_some_and(|client| !client.is_acknowledged)
+}
+
+/// Returns true if a replicated SETSLOT is sent to the replicas before it is executed, not after.
+fn waits_for_replicas(call: &CommandCall<'_, '_>) -> bool {
+    let version = call.node.bus.rules.version;
+    let is_exempt = call.in_exec && version.has(Rule::SetslotInMultiDoesNotWait);
+    version.has(Rule::SetslotWaitsForReplicas) && !is_exempt
 }
 
 /// Reproduces a Valkey crash: SETSLOT blocks the client inside MULTI, which trips an assertion in
@@ -114,10 +120,7 @@ pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let has_keys = call.node.keys.has_data_in(slot);
     call.node.with_bus(call.ctx, |bus, ctx| bus.set_slot(ctx, slot, action, has_keys));
     let version = call.node.bus.rules.version;
-    if version.has(Rule::ReplicateSetslot)
-        && !version.has(Rule::SetslotWaitsForReplicas)
-        && !call.is_from_master()
-    {
+    if version.has(Rule::ReplicateSetslot) && !waits_for_replicas(call) && !call.is_from_master() {
         call.node.propagate_to_replicas(call.ctx, args(call.args));
     }
     Ok(Reply::ok())

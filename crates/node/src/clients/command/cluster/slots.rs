@@ -10,6 +10,8 @@ use sim_store::commands::cluster_scan;
 use sim_store::keys::SlotShare;
 
 const PARSES_ALL_SLOTS_FIRST: Since = Since::redis(7, 0);
+/// A replica's error names the commands that it rejects, which include FLUSHSLOTS.
+const NAMES_REJECTED_SLOT_COMMANDS: Since = Since::valkey(9, 2);
 
 fn slot(number: i64) -> Option<Slot> {
     u16::try_from(number).ok().and_then(Slot::new)
@@ -23,6 +25,9 @@ pub(super) fn parse(argument: &[u8]) -> Result<Slot, CommandError> {
 
 /// Implements `CLUSTER FLUSHSLOTS` (§9.7).
 pub(super) fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if NAMES_REJECTED_SLOT_COMMANDS.is_in(call.release()) {
+        may_change_slots(call)?;
+    }
     if call.node.has_own_keys() {
         return Err(CommandError::from_static(
             "ERR DB must be empty to perform CLUSTER FLUSHSLOTS.",
@@ -128,14 +133,24 @@ fn insert_unique(
     Ok(())
 }
 
-/// Rejects slot changes on a replica if the `reject-addslots-on-replica` rule is enabled. All real
-/// releases allow such changes.
+/// Rejects slot changes on a replica if the `reject-addslots-on-replica` rule is enabled.
 fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     let bus = &call.node.bus;
-    if !bus.is_master() && bus.rules.version.has(Rule::RejectAddslotsOnReplica) {
+    if bus.is_master() || !bus.rules.version.has(Rule::RejectAddslotsOnReplica) {
+        return Ok(());
+    }
+    if !NAMES_REJECTED_SLOT_COMMANDS.is_in(call.release()) {
         return Err(CommandError::from_static("ERR Please use this command only with masters."));
     }
-    Ok(())
+
+    let commands = if call.arg_equals(1, "flushslots") {
+        "FLUSHSLOTS"
+    } else if call.arg_equals(1, "addslots") || call.arg_equals(1, "delslots") {
+        "ADDSLOTS/DELSLOTS"
+    } else {
+        "ADDSLOTSRANGE/DELSLOTSRANGE"
+    };
+    Err(CommandError::err(format_args!("Please use {commands} only with primaries.")))
 }
 
 /// Implements CLUSTER ADDSLOTS and ADDSLOTSRANGE (§9.8).
