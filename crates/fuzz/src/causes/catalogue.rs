@@ -42,9 +42,6 @@ pub struct RootCause {
     #[serde(default)]
     #[serde(rename = "related")]
     pub related_reports: Vec<UpstreamReport>,
-    /// A fix that upstream has merged but not released.
-    #[serde(rename = "merged")]
-    pub merged_fix: Option<UpstreamReport>,
     /// The evidence that upstream intends the behaviour.
     pub by_design: Option<String>,
     /// A URL in upstream's manual, or the path of a file that explains the cause.

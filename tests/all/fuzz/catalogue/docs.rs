@@ -152,7 +152,6 @@ fn cause_row(cause: &RootCause, measurements: &[Measurement]) -> String {
     let mut references: Vec<String> = cause.reports.iter().map(link).collect();
     references
         .extend(cause.related_reports.iter().map(|report| format!("related: {}", link(report))));
-    references.extend(cause.merged_fix.iter().map(|report| format!("merged: {}", link(report))));
     references.extend(cause.by_design.clone());
     match &cause.reference {
         Some(url) if url.starts_with("https://") => references.push(format!("[manual]({url})")),
