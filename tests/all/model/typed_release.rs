@@ -83,7 +83,7 @@ fn an_upgrade_to_redis_8_12_starts_only_with_tls_or_the_waiver() {
         ("8.10", UPGRADE, "", false),
         ("8.10", UPGRADE, &other_node, false),
         ("8.10", UPGRADE, &conf("tls-cluster no"), false),
-        ("8.12", "restart 7000", "config.cluster-bus-port-protected-mode = true", false),
+        ("8.12", "configure 7000 cluster-bus-port-protected-mode yes', 'restart 7000", "", false),
         ("8.12", "restart 7000", "", true),
         ("8.12", "on 7000 config rewrite', 'restart 7000", "", true),
         ("8.10", UPGRADE, BUS_WAIVER, true),
@@ -101,7 +101,9 @@ fn an_upgrade_to_redis_8_12_starts_only_with_tls_or_the_waiver() {
 #[test]
 fn a_listed_redis_8_12_node_has_the_waiver() {
     let scenario = "cluster.version = '8.12'
-        cluster.nodes = 'a0a0a0a0 127.0.0.1:7000@17000 master - 0 0 1 connected 0-16383'
+        cluster.nodes = '''
+        a0a0a0a0 127.0.0.1:7000@17000 master - 0 0 1 connected 0-16383
+        a1a1a1a1 127.0.0.1:7001@17001 slave a0a0a0a0 0 0 1 connected'''
         script.steps = ['restart 7000', 'config get cluster-bus-port-protected-mode']";
     Project::with(&[("a.toml", scenario)]).sim("run a.toml").assert(0, &[r#"2) "no""#]);
 }
