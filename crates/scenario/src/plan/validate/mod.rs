@@ -3,9 +3,11 @@
 //!
 //! Only definite errors are reported here. Everything else is checked at run time.
 
+mod conditions;
 mod faults;
 mod prompts;
 mod reachability;
+mod timing;
 mod workloads;
 
 pub(super) use prompts::MISSING_ANSWER;
@@ -13,12 +15,12 @@ pub(super) use reachability::expects_connection_error;
 
 use std::collections::BTreeSet;
 
-use crate::condition::{Condition, PeerStatus};
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::node_directory::NodeDirectory;
 use crate::plan::recording::{Interruption, SESSION_END};
 use crate::plan::validate::faults::PossibleFaults;
 use crate::plan::validate::reachability::KnownAddresses;
+use crate::plan::validate::timing::RAISE_LIMIT_HINT;
 use crate::plan::{InitialCluster, NodePlan, Plan, PlannedStep};
 use crate::query::{ClientQuery, QueryTarget};
 use crate::source::ByteSpan;
@@ -26,7 +28,6 @@ use crate::step::{
     CliRunMode, Command, InputLine, LetValue, Pattern, PodOptions, ProcessAction, RedisCli, Step,
     TerminalInput, check_name,
 };
-use crate::units::human_readable;
 use sim_core::text::split_args;
 use sim_core::{Span, Time, Wall};
 use sim_engine::{NEVER, NodeNo};
@@ -142,13 +143,6 @@ fn started_nodes(plan: &Plan) -> BTreeSet<NodeNo> {
     }
     started
 }
-
-/// Formats the time since the start of the run.
-fn elapsed(time: Time) -> String {
-    human_readable(Span(time.0))
-}
-
-const RAISE_LIMIT_HINT: &str = "raise `limit` at the top of the file";
 
 /// Returns the latest possible end time of a step that starts at `begin`. Only explicit durations
 /// are counted.
@@ -278,73 +272,6 @@ impl<'a> ScriptCheck<'a> {
         self.addresses.forget();
         self.assume_any_fault_active();
         self.errors.clear();
-    }
-
-    /// Advances the earliest possible time past a step, and checks it against the time limit.
-    fn check_timing(&mut self, step: &PlannedStep) {
-        // Once one step has exceeded the limit, no further timing errors are reported.
-        let deadline = Time::ZERO + self.limit;
-        let was_within_limit = self.earliest <= deadline;
-
-        if let Some(scheduled) = step.at {
-            if was_within_limit && scheduled < self.earliest {
-                let label =
-                    format!("the script cannot reach it before +{}", elapsed(self.earliest));
-                self.report("this step is scheduled in the past", step, label);
-            }
-            self.earliest = self.earliest.max(scheduled);
-            if self.is_recorded && self.earliest <= deadline {
-                return;
-            }
-        }
-
-        // `for DURATION` delays the script after an assertion, but not after a fault.
-        let assertion_period = match step.duration {
-            Some(period) if step.step.is_assertion() => period,
-            _ => Span::ZERO,
-        };
-        let may_end_at = latest_end(&step.step, self.earliest) + assertion_period;
-
-        match &step.step {
-            Step::Wait(range) => self.earliest += range.low,
-            Step::Pattern(Pattern::Random(partitions)) => {
-                if was_within_limit && partitions.until <= self.earliest {
-                    let earliest = elapsed(self.earliest);
-                    let label = format!("the script cannot reach this step before +{earliest}");
-                    self.report("the random partitions end before they start", step, label);
-                }
-                // A step with `after` runs in the background, so the script does not wait for it.
-                if step.after.is_none() {
-                    self.earliest = self.earliest.max(partitions.until);
-                }
-            }
-            _ => {}
-        }
-
-        if was_within_limit {
-            if self.earliest > deadline {
-                self.errors.push(self.starts_too_late(step, self.earliest).hint(RAISE_LIMIT_HINT));
-            } else if step.after.is_none() && may_end_at > deadline {
-                self.report_possible_overrun(step, may_end_at);
-            }
-        }
-        // This is added last, so that a long assertion is not reported as starting too late.
-        self.earliest += assertion_period;
-    }
-
-    fn starts_too_late(&self, step: &PlannedStep, start: Time) -> Diagnostic {
-        let limit = human_readable(self.limit);
-        let label = format!("starts at +{} or later, but the limit is {limit}", elapsed(start));
-        Diagnostic::new("this step would run after the time limit", step.span.clone(), label)
-    }
-
-    fn report_possible_overrun(&mut self, step: &PlannedStep, latest: Time) {
-        let latest = elapsed(latest);
-        let limit = human_readable(self.limit);
-        let label = format!("may run until +{latest}, but the limit is {limit}");
-        let message = "this step could run past the time limit";
-        let error = Diagnostic::new(message, step.span.clone(), label);
-        self.errors.push(error.hint(RAISE_LIMIT_HINT));
     }
 
     fn check_step(&mut self, step: &PlannedStep) {
@@ -646,58 +573,6 @@ impl<'a> ScriptCheck<'a> {
         for status in &mut self.status {
             if matches!(status, KnownStatus::Running(_)) {
                 *status = KnownStatus::Unknown;
-            }
-        }
-    }
-
-    /// Reports a condition that refers to a node that was never started or is not in cluster mode.
-    fn check_condition(&mut self, condition: &Condition, step: &PlannedStep) {
-        match condition {
-            Condition::Not(inner) => self.check_condition(inner, step),
-            Condition::Each(each) => {
-                for (_, inner) in each {
-                    self.check_condition(inner, step);
-                }
-            }
-            Condition::Cluster(_)
-            | Condition::Healthy
-            | Condition::Served
-            | Condition::Settled
-            | Condition::NodesAgree
-            | Condition::EpochsDiffer
-            | Condition::EachRunning(_)
-            | Condition::RangeOwner(.., None)
-            | Condition::SlotOwner(_, None) => self.require_any_started(step),
-            Condition::All(parts) => {
-                for part in parts {
-                    self.check_condition(part, step);
-                }
-            }
-            Condition::SlotOwner(_, Some(owner)) | Condition::RangeOwner(.., Some(owner)) => {
-                self.require_member(*owner, "a standalone server cannot own slots", step);
-                self.require_any_started(step);
-            }
-            Condition::Running(_, false) | Condition::Output(_) => {}
-            Condition::PeerStatus(node, other, status) => {
-                self.require_member(*node, "expected a cluster node", step);
-                if *status != PeerStatus::Unknown {
-                    self.require_member(
-                        *other,
-                        "a standalone server never appears in CLUSTER NODES",
-                        step,
-                    );
-                }
-                self.require_started(*node, step);
-            }
-            Condition::State(node, _)
-            | Condition::KnownNodes(node, _)
-            | Condition::SlotCount(node, ..)
-            | Condition::Field(node, ..) => {
-                self.require_member(*node, "expected a cluster node", step);
-                self.require_started(*node, step);
-            }
-            Condition::Running(node, true) | Condition::Key(node, ..) => {
-                self.require_started(*node, step);
             }
         }
     }
