@@ -28,7 +28,7 @@ fn initial_state_is_down_with_size_one_2_6() {
     assert_eq!((bus.state_ok, bus.size, bus.pfail_nodes), (false, 1, 0));
     assert_eq!(bus.slots.assigned(), 0);
     assert!(bus.slots.migrating.is_empty() && bus.slots.importing.is_empty());
-    assert_eq!((bus.messages_sent, bus.messages_received), ([0; 11], [0; 11]));
+    assert_eq!((bus.messages_sent, bus.messages_received), ([0; 12], [0; 12]));
     assert!(!bus.manual_failover.in_progress());
     assert!(bus.info_text().contains("cluster_size:1\r\ncluster_current_epoch:0\r\n"));
 }

@@ -686,7 +686,7 @@ mod tests {
         lab.boot(0);
         let (peer, replica) = (lab.peer(0, 1), lab.peer(0, 4));
         let bus = &lab.node(0).bus;
-        assert_eq!((bus.messages_sent, bus.messages_received), ([0; 11], [0; 11]));
+        assert_eq!((bus.messages_sent, bus.messages_received), ([0; 12], [0; 12]));
         assert!(bus.blacklist.is_empty());
         assert_eq!(bus.table.order().len(), before - 1, "the handshake node should be gone");
         assert!(bus.table.fail_reports(peer).is_empty());

@@ -152,14 +152,25 @@ fn kinds(directory: &NodeDirectory) -> Vec<BoxedStrategy<Step>> {
 }
 
 fn pod_step() -> impl Strategy<Value = crate::step::PodStep> {
-    use crate::step::{Budget, PodAction, PodCount, PodOptions, PodStep, Readiness};
+    use crate::step::{
+        Budget, PodAction, PodCount, PodOptions, PodStep, Probe, ProbeCheck, Readiness,
+    };
     let actions = select(&[PodAction::Delete, PodAction::Drain, PodAction::RollingRestart][..]);
     let time = || (1..100_u64).prop_map(sim_core::Span::secs);
     let times = (time(), time(), time(), time(), time());
     (actions, nodes(), one_of(&Readiness::ALL), times, 0..512_u16).prop_map(
         |(action, nodes, readiness, (downtime, grace, loading, probe_period, min_ready), bits)| {
             let has_budget = bits & 256 != 0 && action == PodAction::Drain;
+            let probe = |check| Probe {
+                check,
+                period: probe_period,
+                timeout: min_ready,
+                failures: 1 + u32::from(bits),
+                delay: grace,
+            };
             let options = PodOptions {
+                liveness: if bits % 5 == 0 { Probe::NONE } else { probe(ProbeCheck::Answers) },
+                startup: if bits % 7 == 0 { probe(ProbeCheck::Tcp) } else { Probe::NONE },
                 keeps_data: bits & 16 != 0 || bits & 1 == 0,
                 awaits_failover: bits & 32 != 0 || bits & 4 == 0,
                 rewrites_addresses: bits & 64 != 0,
