@@ -23,7 +23,9 @@ fn project(scenario: &str) -> Project {
     );
     // The server itself must exit, because the driver waits for it to load the preloaded library.
     let protection = format!(
-        r#"case "$*" in
+        r#"waiver=$(grep -s '^{OPTION} no' "$1")
+        [ -z "$waiver" ] || sed -i '/^{OPTION} no/d' "$1"
+        case "$* --$waiver" in
         *'--{OPTION} no'*) ;;
         *) echo '{OPTION} {REFUSAL}' >&2; set -- "$1" --port invalid ;;
         esac
@@ -51,8 +53,9 @@ fn an_upgrade_does_not_add_the_option() {
             'upgrade 7000 to 8.12', 'restart 7000', 'expect on 7000 ping = PONG',
         ]",
     );
-    let refused = project.sim("run a.toml --server ./open --server 8.12=./protected");
-    assert!(refused.code != Some(0) && refused.stderr.contains(REFUSAL), "{}", refused.stderr);
+    project
+        .sim("run a.toml --server ./open --server 8.12=./protected")
+        .assert(2, &["a.toml:3:38", "node 7000 did not start"]);
     project
         .sim("run a.toml --server ./open --server 8.12=./open")
         .assert(0, &[])

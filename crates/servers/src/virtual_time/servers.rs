@@ -5,7 +5,11 @@ use std::path::{Path, PathBuf};
 use crate::process::lockstep::{ProbedProgram, has_random_addresses};
 use crate::virtual_time::RunError;
 use sim_core::{Release, Version};
+use sim_node::config::Config;
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ServerChoice};
+
+/// The newest Redis that starts a cluster node without TLS by default.
+const LAST_UNPROTECTED_RELEASE: Release = Release::Redis(8, 10, 2);
 
 /// The programs of a run: a default, and any number with labels. They are checked once and can be
 /// shared by many runs.
@@ -190,5 +194,11 @@ pub(super) fn release(program: &ProbedProgram) -> Release {
 }
 
 pub(super) fn nearest_model(program: &ProbedProgram) -> (&'static str, Version) {
-    Version::nearest(release(program))
+    let nearest = Version::nearest(release(program));
+    let expects_protection = Config::for_version(nearest.1).has_unmet_bus_protection();
+    // A development build can predate the protection, and then rejects the model's waiver.
+    if expects_protection && !program.has_bus_protection() {
+        return Version::nearest(LAST_UNPROTECTED_RELEASE);
+    }
+    nearest
 }
