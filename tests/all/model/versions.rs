@@ -563,7 +563,7 @@ fn whatif_detects_the_version_from_its_input() {
     let info = "# Server\nredis_version:7.2.4\nserver_name:valkey\nvalkey_version:9.1.2\nexecutable:/usr/bin/valkey-server\n";
     let log = "25:M 20 Dec 2026 17:15:21.168 * Redis version=7.4.1, bits=64, commit=00000000, modified=0, pid=25, just started";
     let cases = [
-        ("", &[][..], "Redis 8.10.2", ""),
+        ("", &[][..], "Redis 8.12.2", ""),
         (
             info,
             &[],
