@@ -70,10 +70,10 @@ pub use crate::effect::{
     Notice, Outbox, UnmodelledRequests,
 };
 pub use crate::persistence::append_only::WRITE_BACK_AGE;
+pub use crate::persistence::write_load::{SlotWrites, WriteLoad, WriteRate};
 pub use crate::process::dataset::DatasetState;
 pub use crate::process::{Boot, Disk, HostProperties, Termination};
 pub use crate::replication::Replication;
-pub use crate::replication::background_writes::{SlotWrites, WriteLoad, WriteRate};
 pub use crate::replication::downstream::Replica;
 pub use crate::replication::history::ReplicationHistory;
 pub use crate::replication::resync::ResyncKind;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::effect::Ctx;
-use crate::replication::background_writes::WriteLoad;
+use crate::persistence::write_load::WriteLoad;
 use crate::wire::replication::StreamCommand;
 use sim_core::{Slot, SlotSet};
 use sim_store::keys::{Ballast, Dump, Keyspace};

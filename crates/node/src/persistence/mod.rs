@@ -12,3 +12,4 @@ pub(crate) mod loading;
 mod slow_disk;
 pub(crate) mod storage;
 mod task_notices;
+pub(crate) mod write_load;

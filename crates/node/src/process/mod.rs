@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use crate::bus::FormedCluster;
 use crate::config::Config;
+use crate::persistence::write_load::WriteLoad;
 use crate::process::idle_cron::IdleCron;
-use crate::replication::background_writes::WriteLoad;
 use sim_core::text::FileText;
 use sim_core::{Millis, NodeId, RngPurpose, RngStream, Seed, Span};
 use sim_store::keys::Keyspace;

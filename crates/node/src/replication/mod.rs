@@ -17,7 +17,7 @@
 //! [`history`].
 
 mod apply;
-pub(crate) mod background_writes;
+mod background_writes;
 mod backlog;
 mod client_list;
 mod cron;
