@@ -453,6 +453,7 @@ mod tests {
                 (given_up.epoch, given_up.auth_sent) = (ack.current_epoch, false);
                 node.with_bus(ctx, |bus, ctx| bus.vote_received(ctx, voter, &ack));
                 assert_eq!(node.bus.election.vote_count(), expected);
+                node.bus.election.auth_time = ctx.now.millis();
                 node.bus.election.auth_sent = true;
                 node.with_bus(ctx, |bus, ctx| bus.vote_received(ctx, voter, &ack));
                 assert_eq!(node.bus.election.vote_count(), expected + 1);

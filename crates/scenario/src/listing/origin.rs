@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn server_is_detected_from_log_wording() {
         let name = |text| Origin::of(text).map(|origin| origin.version());
-        assert_eq!(name("1:S 2 Jan 2026 * PRIMARY <-> REPLICA sync started"), Some("valkey-9.1"));
+        assert_eq!(name("1:S 2 Jan 2026 * PRIMARY <-> REPLICA sync started"), Some("valkey-9.2"));
         assert_eq!(name("1:S 2 Jan 2026 # Cluster state changed: ok"), Some("redis-7.0"));
         assert_eq!(name("1:S 2 Jan 2026 * Cluster state changed: ok"), None);
         assert_eq!(name("07c37df 127.0.0.1:7000@17000 myself,master - 0 0 1 connected"), None);
@@ -170,8 +170,8 @@ mod tests {
     #[test]
     fn server_is_detected_from_directives() {
         let name = |text| Origin::of_conf(text).map(|origin| origin.version());
-        assert_eq!(name("port 6379\ncluster-blacklist-ttl 30\n"), Some("valkey-9.1"));
-        assert_eq!(name("# Valkey configuration file example.\nport 6379\n"), Some("valkey-9.1"));
+        assert_eq!(name("port 6379\ncluster-blacklist-ttl 30\n"), Some("valkey-9.2"));
+        assert_eq!(name("# Valkey configuration file example.\nport 6379\n"), Some("valkey-9.2"));
         assert_eq!(name("port 6379\ncluster-port 16379\n# cluster-blacklist-ttl 30\n"), None);
     }
 }
