@@ -44,7 +44,7 @@ pub enum Change {
     BacklogSize(u64),
     /// A replica frees its old data in the background before it loads an RDB.
     LazyFlush,
-    /// The `failureThreshold` of a probe of all pods.
+    /// A new `failureThreshold` for this kind of probe, on every pod.
     ProbeFailures(ProbeKind, u32),
     NodeTimeout(Span),
     AppendOnly {
