@@ -53,13 +53,20 @@ fn no_temporary_file_is_mapped() {
 fn a_hardware_clock_is_refused() {
     let export = ["-rdynamic", "-Wl,--defsym=monotonicInfoString=name_hardware_clock"];
     for (mock, name) in [
-        (Mock::new("log_hardware_clock", &[]), "X86 TSC"),
+        (Mock::new("log_hardware_clock", &["-Wl,--defsym=version=version_6_2"]), "X86 TSC"),
         (Mock::new("idle_with_child", &export), "ARM CNTVCT"),
     ] {
         let error = run(&mock.program, 1).unwrap_err();
         std::assert_matches!(&error, LockstepError::HardwareClock { clock, .. } if clock == name);
         assert!(!error.is_host_problem());
     }
+}
+
+/// Redis 8.12 logs why it rejected a hardware clock, with the same prefix.
+#[test]
+fn the_log_names_the_clock_only_before_redis_7() {
+    let mock = Mock::new("log_hardware_clock", &[]);
+    assert!(run(&mock.program, 1).unwrap().exits()[0].status.success());
 }
 
 /// Plays the driver, and sends DATA records. Returns true if the library rejects one of them.

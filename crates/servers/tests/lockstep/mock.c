@@ -211,10 +211,14 @@ void log_hardware_clock(void) {
 
 const char *name_hardware_clock(void) { return "ARM CNTVCT"; }
 
+const char *version_6_2(void) { return "6.2.6"; }
+
+__attribute__((weak)) const char *version(void) { return "7.0.0"; }
+
 void behaviour(void);
 
 int main(int argc, char **argv) {
-    if (argc > 1 && strcmp(argv[1], "--version") == 0) puts("Redis server v=7.0.0");
+    if (argc > 1 && strcmp(argv[1], "--version") == 0) printf("Redis server v=%s\n", version());
     else if (getenv("NO_PORT")) behaviour();
     else open_port(), behaviour();
     return 0;
