@@ -85,7 +85,7 @@ impl Since {
 
     /// Returns true if the behaviour is present in `release`.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub const fn is_in(self, release: Release) -> bool {
         if let (Release::Redis(6, 2, patch), [Some(first), _, _])
         | (Release::Redis(7, 2, patch), [_, Some(first), _])

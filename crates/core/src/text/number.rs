@@ -32,8 +32,18 @@ pub fn percentage(part: u64, whole: u64) -> String {
     if whole == 0 {
         return "0.00".to_owned();
     }
-    let share = (u128::from(part) * 10_000 + u128::from(whole) / 2) / u128::from(whole);
-    format!("{}.{:02}", share / 100, share % 100)
+    let mut text = String::new();
+    push_quotient(&mut text, u128::from(part) * 100, whole);
+    text
+}
+
+/// Appends a quotient with two decimals.
+pub fn push_quotient(text: &mut String, dividend: u128, divisor: u64) {
+    let hundredths = (dividend * 100 + u128::from(divisor) / 2) / u128::from(divisor);
+    let (whole, decimals) = (hundredths / 100, (hundredths % 100) as u8);
+    super::push_number(text, whole);
+    text.push_str(if decimals < 10 { ".0" } else { "." });
+    super::push_number(text, decimals);
 }
 
 /// Parses a size such as `100mb` or `1k`, like `memtoll`. The units `k`, `m` and `g` are powers of

@@ -1,9 +1,8 @@
 //! The replication section of `INFO`, and the reply to `ROLE` (A.1, A.2).
 
-use std::fmt::{Display, Write as _};
-
 use crate::Node;
 use crate::replication::upstream::MasterLinkState;
+use crate::wire::info::{InfoText, VALKEY_8};
 use sim_core::resp3::Reply;
 use sim_core::text::number::percentage;
 use sim_core::{ByRelease, Since};
@@ -11,29 +10,19 @@ use sim_core::{ByRelease, Since};
 const REPLICA_LINE_SUFFIX: ByRelease<&str> =
     ByRelease("", &[(Since::redis(8, 6), ",io-thread=0"), (Since::valkey(8, 0), ",type=replica")]);
 
-/// The `name:value` lines of an `INFO` section.
-#[derive(Default)]
-struct InfoLines(String);
-
-impl InfoLines {
-    fn add(&mut self, name: &str, value: impl Display) {
-        let _ = write!(self.0, "{name}:{value}\r\n");
-    }
-}
-
 impl Node {
     /// Returns the `Replication` section of `INFO`, without its heading (A.2).
     pub(crate) fn replication_info(&self) -> String {
-        let mut info = InfoLines::default();
+        let mut info = InfoText { text: String::new(), release: self.config.version.release() };
         info.add("role", if self.replication.master.is_some() { "slave" } else { "master" });
         self.upstream_info(&mut info);
         self.downstream_info(&mut info);
         self.history_info(&mut info);
-        info.0
+        info.text
     }
 
     /// Adds the fields that only a replica reports.
-    fn upstream_info(&self, info: &mut InfoLines) {
+    fn upstream_info(&self, info: &mut InfoText) {
         let replication = &self.replication;
         let Some(master) = replication.master else { return };
         let is_connected = replication.upstream.is_connected();
@@ -66,7 +55,7 @@ impl Node {
     }
 
     /// Adds the progress of the RDB transfer from the master, if there is one.
-    fn transfer_info(&self, info: &mut InfoLines) {
+    fn transfer_info(&self, info: &mut InfoText) {
         let MasterLinkState::Transfer { size, bytes_read, last_io, .. } = self.replication.upstream
         else {
             return;
@@ -86,7 +75,7 @@ impl Node {
     }
 
     /// Adds the number of connected replicas, and a line for each of them.
-    fn downstream_info(&self, info: &mut InfoLines) {
+    fn downstream_info(&self, info: &mut InfoText) {
         let replication = &self.replication;
         info.add("connected_slaves", replication.replicas.len());
         if self.config.required_replicas() > 0 {
@@ -107,10 +96,13 @@ impl Node {
         }
     }
 
-    fn history_info(&self, info: &mut InfoLines) {
+    fn history_info(&self, info: &mut InfoText) {
         let history = &self.replication.history;
+        if VALKEY_8.is_in(info.release) {
+            info.add("replicas_waiting_psync", 0);
+        }
         info.add("master_failover_state", "no-failover");
-        info.add("master_replid", history.id);
+        info.add("master_replid", format_args!("{}", history.id));
         info.add("master_replid2", history.replid2_text());
         info.add("master_repl_offset", history.offset);
         info.add("second_repl_offset", history.replid2.map_or(-1, |(_, limit)| limit as i64));

@@ -5,6 +5,7 @@
 
 pub(crate) mod capabilities;
 pub(crate) mod flags;
+pub(crate) mod info;
 pub(crate) mod link;
 pub(crate) mod migration;
 pub(crate) mod names;

@@ -1,273 +1,86 @@
-//! INFO fields added after Redis 6.2.
+//! The INFO sections that every release has, with their fields in output order.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 
 use crate::Node;
-use crate::clients::client::{Block, ClientRegistry};
+use crate::clients::client::{Block, Client, ClientRegistry};
 use crate::clients::command::DenialReason;
-use crate::clients::info::memory;
+use crate::effect::Ctx;
+use crate::persistence::child::ChildTask;
+use crate::wire::info::{InfoText, lines};
 use sim_core::Since;
+use sim_core::text::number::percentage;
 
-const RENAMES_SERVER_FIELDS: Since = Since::valkey(8, 0);
+const SHOWS_SUBEXPIRY: Since = Since::redis(7, 4);
+const SHOWS_VOLATILE_ITEMS: Since = Since::valkey(9, 0);
 
-const REDIS_7: Since = Since::redis(7, 0);
-const REDIS_7_4_VALKEY: Since = Since::redis(7, 4).and_valkey(7, 2);
-const REDIS_7_4_VALKEY_8: Since = Since::redis(7, 4).and_valkey(8, 0);
-const REDIS_8: Since = Since::redis(7, 4);
-const REDIS_8_4: Since = Since::redis(8, 4);
-const REDIS_8_6: Since = Since::redis(8, 6);
-const REDIS_8_8: Since = Since::redis(8, 8);
-const REDIS_8_10: Since = Since::redis(8, 10);
-const REDIS_8_12: Since = Since::redis(8, 12);
-const VALKEY: Since = Since::VALKEY;
-const VALKEY_8: Since = Since::valkey(8, 0);
-const VALKEY_8_1: Since = Since::valkey(8, 1);
-const VALKEY_9: Since = Since::valkey(9, 0);
-const VALKEY_9_1: Since = Since::valkey(9, 1);
-const VALKEY_9_2: Since = Since::valkey(9, 2);
-const REDIS_8_6_VALKEY_9: Since = Since::redis(8, 6).and_valkey(9, 0);
-
-/// Each entry is `(first release, anchor, new fields)`. The new fields are inserted before the
-/// anchor, which is a Redis 6.2 field. An anchor of the form `name$` means the end of the section
-/// that starts with the field `name`.
-const FIELDS: &[(Since, &str, &[&str])] = &[
-    (VALKEY, "redis_git_sha1", &["server_name", "valkey_version"]),
-    (VALKEY_8_1, "redis_git_sha1", &["valkey_release_stage"]),
-    (VALKEY_8_1, "lru_clock", &["clients_hz"]),
-    (VALKEY_8, "redis_version$", &["availability_zone"]),
-    (REDIS_7, "multiplexing_api", &["monotonic_clock"]),
-    (REDIS_7_4_VALKEY, "redis_version$", &["listener0"]),
-    (REDIS_8, "used_memory_peak_perc", &["used_memory_peak_time"]),
-    (REDIS_7_4_VALKEY_8, "total_system_memory", &["allocator_muzzy"]),
-    (REDIS_7, "used_memory_lua_human", &["used_memory_vm_eval"]),
-    (REDIS_7, "number_of_cached_scripts", &["used_memory_scripts_eval"]),
-    (
-        REDIS_7,
-        "used_memory_scripts",
-        &[
-            "number_of_functions",
-            "number_of_libraries",
-            "used_memory_vm_functions",
-            "used_memory_vm_total",
-            "used_memory_vm_total_human",
-            "used_memory_functions",
-        ],
-    ),
-    (REDIS_8_10, "used_memory_scripts", &["used_memory_hash_templates"]),
-    (REDIS_7, "mem_clients_slaves", &["mem_total_replication_buffers"]),
-    (REDIS_8, "mem_clients_slaves", &["mem_replica_full_sync_buffer"]),
-    (VALKEY_9_1, "mem_clients_slaves", &["mem_replicas_repl_buffer"]),
-    (REDIS_8_8, "mem_aof_buffer", &["mem_clients_normal_shared", "mem_clients_normal_unshared"]),
-    (
-        REDIS_8_4,
-        "mem_aof_buffer",
-        &[
-            "mem_cluster_slot_migration_output_buffer",
-            "mem_cluster_slot_migration_input_buffer",
-            "mem_cluster_slot_migration_input_buffer_peak",
-        ],
-    ),
-    (REDIS_7, "mem_aof_buffer", &["mem_cluster_links"]),
-    (VALKEY_9, "mem_aof_buffer", &["mem_cluster_slot_import", "mem_cluster_slot_export"]),
-    (REDIS_7_4_VALKEY_8, "active_defrag_running", &["mem_overhead_db_hashtable_rehashing"]),
-    (REDIS_7_4_VALKEY_8, "clients_in_timeout_table", &["pubsub_clients", "watching_clients"]),
-    (REDIS_8_8, "connected_clients$", &["active_clients"]),
-    (REDIS_7_4_VALKEY_8, "connected_clients$", &["total_watched_keys"]),
-    (
-        REDIS_7_4_VALKEY,
-        "connected_clients$",
-        &["total_blocking_keys", "total_blocking_keys_on_nokey"],
-    ),
-    (
-        VALKEY_8_1,
-        "connected_clients$",
-        &["paused_reason", "paused_actions", "paused_timeout_milliseconds"],
-    ),
-    (REDIS_7, "current_cow_size", &["async_loading", "current_cow_peak"]),
-    (REDIS_7, "rdb_last_cow_size", &["rdb_saves"]),
-    (REDIS_8_6, "rdb_last_cow_size", &["rdb_saves_consecutive_failures"]),
-    (REDIS_7, "aof_enabled", &["rdb_last_load_keys_expired", "rdb_last_load_keys_loaded"]),
-    (REDIS_7, "aof_last_write_status", &["aof_rewrites", "aof_rewrites_consecutive_failures"]),
-    (REDIS_8_10, "module_fork_in_progress", &["backup_in_progress"]),
-    (VALKEY_9, "loading$", &["slot_migration_fork_in_progress"]),
-    (
-        REDIS_7,
-        "instantaneous_input_kbps",
-        &["total_net_repl_input_bytes", "total_net_repl_output_bytes"],
-    ),
-    (
-        VALKEY_9,
-        "instantaneous_input_kbps",
-        &["total_net_cluster_slot_import_bytes", "total_net_cluster_slot_export_bytes"],
-    ),
-    (
-        REDIS_7,
-        "rejected_connections",
-        &["instantaneous_input_repl_kbps", "instantaneous_output_repl_kbps"],
-    ),
-    (REDIS_8, "expired_keys", &["expired_subkeys"]),
-    (REDIS_8_6, "expired_keys", &["expired_subkeys_active"]),
-    (REDIS_8_6, "expired_stale_perc", &["expired_keys_active"]),
-    (VALKEY_9, "expired_stale_perc", &["expired_fields"]),
-    (VALKEY_9, "expired_time_cap_reached_count", &["expired_keys_with_volatile_items_stale_perc"]),
-    (REDIS_8_12, "keyspace_hits", &["blessed_keys"]),
-    (REDIS_7, "keyspace_hits", &["evicted_clients"]),
-    (REDIS_7_4_VALKEY_8, "keyspace_hits", &["evicted_scripts"]),
-    (REDIS_7, "keyspace_hits", &["total_eviction_exceeded_time", "current_eviction_exceeded_time"]),
-    (REDIS_7, "latest_fork_usec", &["pubsubshard_channels"]),
-    (REDIS_7, "tracking_total_keys", &["total_active_defrag_time", "current_active_defrag_time"]),
-    (VALKEY_8, "total_connections_received$", &["io_threaded_freed_objects"]),
-    (VALKEY_8_1, "total_connections_received$", &["io_threaded_accept_processed"]),
-    (VALKEY_8, "total_connections_received$", &["io_threaded_poll_processed"]),
-    (
-        REDIS_7_4_VALKEY_8,
-        "total_connections_received$",
-        &[
-            "io_threaded_total_prefetch_batches",
-            "io_threaded_total_prefetch_entries",
-            "client_query_buffer_limit_disconnections",
-            "client_output_buffer_limit_disconnections",
-        ],
-    ),
-    (REDIS_7, "total_connections_received$", &["reply_buffer_shrinks", "reply_buffer_expands"]),
-    (
-        REDIS_7_4_VALKEY,
-        "total_connections_received$",
-        &[
-            "eventloop_cycles",
-            "eventloop_duration_sum",
-            "eventloop_duration_cmd_sum",
-            "instantaneous_eventloop_cycles_per_sec",
-            "instantaneous_eventloop_duration_usec",
-        ],
-    ),
-    (
-        REDIS_8_8,
-        "total_connections_received$",
-        &[
-            "eventloop_cycles_with_clients_processing",
-            "total_client_processing_events",
-            "avg_pipeline_length_sum",
-            "avg_pipeline_length_cnt",
-            "avg_pipeline_length",
-            "slowlog_commands_count",
-            "slowlog_commands_time_ms_max",
-            "slowlog_commands_time_ms_sum",
-        ],
-    ),
-    (
-        REDIS_8_12,
-        "total_connections_received$",
-        &["slow_command_off_cpu_events", "eventloop_off_cpu_events"],
-    ),
-    (
-        VALKEY_9_2,
-        "total_connections_received$",
-        &[
-            "eventloop_priority_cycles",
-            "eventloop_priority_duration_sum",
-            "eventloop_priority_duration_cmd_sum",
-        ],
-    ),
-    (REDIS_8_10, "total_connections_received$", &["hash_templates", "hash_template_keys"]),
-    (
-        REDIS_7_4_VALKEY,
-        "total_connections_received$",
-        &[
-            "acl_access_denied_auth",
-            "acl_access_denied_cmd",
-            "acl_access_denied_key",
-            "acl_access_denied_channel",
-        ],
-    ),
-    (REDIS_8_6_VALKEY_9, "total_connections_received$", &["acl_access_denied_tls_cert"]),
-    (VALKEY_9_1, "total_connections_received$", &["acl_access_denied_db"]),
-    (VALKEY_9_2, "cluster_connections", &["connected_priority_clients"]),
-    (VALKEY_9_2, "sync_full", &["rejected_priority_connections"]),
-    (VALKEY_9_2, "rdb_last_save_time", &["rdb_current_bgsave_type", "rdb_last_bgsave_type"]),
-    (VALKEY_9_2, "loading$", &["forkless_estimated_seconds_remaining"]),
-    (VALKEY_8, "master_failover_state", &["replicas_waiting_psync"]),
-    (VALKEY_9_1, "used_cpu_sys$", &["used_active_time_main_thread"]),
-];
-
-/// Takes a Redis 6.2 INFO section and inserts the additional fields that exist in the node's
-/// release.
-pub(super) fn insert_newer_fields(node: &Node, section: &str) -> String {
-    let renames_fields = RENAMES_SERVER_FIELDS.is_in(node.config.version.release());
-    let mut out = String::new();
-    for line in section.split_inclusive("\r\n") {
-        let name = line.split(':').next().unwrap_or_default();
-        write_fields_at(&mut out, node, name);
-        match name {
-            "atomicvar_api" if renames_fields => {}
-            "redis_mode" if renames_fields => out += &line.replace("redis_mode", "server_mode"),
-            _ => out += line,
-        }
+pub(super) fn server(out: &mut InfoText, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
+    let uptime = ctx.now.secs() - node.process.started.0 / 1_000;
+    lines!(out,
+        "redis_version": node.config.version.redis_compat_version(),
+        "server_name" if VALKEY: "valkey",
+        "valkey_version" if VALKEY: node.config.version.to_string(),
+        "valkey_release_stage" if VALKEY_8_1: "ga",
+        "redis_git_sha1": "00000000",
+        "redis_git_dirty": 0,
+        "redis_build_id": "0",
+        "redis_mode" unless VALKEY_8: node.config.mode.as_str(),
+        "server_mode" if VALKEY_8: node.config.mode.as_str(),
+        "os": "Linux 5.4.0 x86_64",
+        "arch_bits": 64,
+        "monotonic_clock" if REDIS_7: "POSIX clock_gettime",
+        "multiplexing_api": "epoll",
+        "atomicvar_api" unless VALKEY_8: "atomic-builtin",
+        "gcc_version": "9.3.0",
+        "process_id": node.process.pid,
+        "process_supervised": "no",
+        "run_id": format_args!("{}", node.server.run_id),
+        "tcp_port": node.config.port,
+        "server_time_usec": ctx.now.0,
+        "uptime_in_seconds": uptime,
+        "uptime_in_days": uptime / 86_400,
+        "hz": node.config.hz,
+        "configured_hz": node.config.hz,
+        "clients_hz" if VALKEY_8_1: node.config.hz,
+        "lru_clock": ctx.now.secs() & 0xff_ffff,
+        "executable": "/usr/local/bin/redis-server",
+        "config_file": "/data/redis.conf",
+        "io_threads_active": 0,
+    )?;
+    if let Some(shutdown) = &node.server.shutdown {
+        lines!(out, "shutdown_in_milliseconds": (shutdown.deadline - ctx.now.millis()).0,)?;
     }
-
-    let first_field = section.split(':').next().unwrap_or_default();
-    let end_anchor = format!("{first_field}$");
-    write_fields_at(&mut out, node, &end_anchor);
-    out
+    lines!(out,
+        "availability_zone" if VALKEY_8: node.config.get("availability-zone").unwrap_or_default(),
+        "listener0" if REDIS_7_4_VALKEY: format_args!("name=tcp,bind={},port={}", node.process.ip, node.config.port),
+    )
 }
 
-/// Writes the [`FIELDS`] that the node's release has at `anchor`.
-fn write_fields_at(out: &mut String, node: &Node, anchor: &str) {
-    let release = node.config.version.release();
-    for (since, position, names) in FIELDS {
-        if *position == anchor && since.is_in(release) {
-            for name in *names {
-                let _ = write!(out, "{name}:{}\r\n", value(node, name));
-            }
-        }
-    }
-}
-
-/// Returns the value of a field. Fields that are not simulated are zero.
-fn value(node: &Node, name: &str) -> String {
-    match name {
-        "server_name" => "valkey".to_owned(),
-        "valkey_version" => node.config.version.to_string(),
-        "valkey_release_stage" => "ga".to_owned(),
-        "availability_zone" => node.config.get("availability-zone").unwrap_or_default(),
-        "listener0" => format!("name=tcp,bind={},port={}", node.process.ip, node.config.port),
-        "monotonic_clock" => "POSIX clock_gettime".to_owned(),
-        "used_memory_vm_total_human" => memory::bytes_to_human(2 * memory::LUA_MEMORY_BYTES as u64),
-        "paused_reason" | "paused_actions" | "rdb_current_bgsave_type" | "rdb_last_bgsave_type" => {
-            "none".to_owned()
-        }
-        "forkless_estimated_seconds_remaining" => "-1".to_owned(),
-        _ => numeric_value(node, name).to_string(),
-    }
-}
-
-/// Returns the value of a numeric INFO field. Fields that are not modelled are 0.
-fn numeric_value(node: &Node, name: &str) -> usize {
-    let clients = &node.clients;
-    match name {
-        "used_memory_peak_time" => node.process.started.0 as usize / 1_000,
-        "used_memory_vm_eval" | "used_memory_vm_functions" => memory::LUA_MEMORY_BYTES,
-        "used_memory_vm_total" => 2 * memory::LUA_MEMORY_BYTES,
-        "clients_hz" => node.config.hz as usize,
-        "pubsub_clients" => clients.iter().filter(|(_, client)| client.is_subscribed()).count(),
-        "watching_clients" => {
-            clients.iter().filter(|(_, client)| !client.watched.is_empty()).count()
-        }
-        "client_output_buffer_limit_disconnections" => {
-            node.server.stats.output_limit_disconnections as usize
-        }
-        "evicted_scripts" => clients.scripts.evicted as usize,
-        "total_watched_keys" => clients.watched_keys().len(),
-        "pubsubshard_channels" => clients.subscriptions.shard_channels.len(),
-        "total_blocking_keys" => clients.blocking_key_count(),
-        "total_blocking_keys_on_nokey" => count_xreadgroup_keys(clients),
-        "acl_access_denied_auth" => clients.acl.denials(DenialReason::Auth),
-        "acl_access_denied_cmd" => clients.acl.denials(DenialReason::Command),
-        "acl_access_denied_key" => clients.acl.denials(DenialReason::Key),
-        "acl_access_denied_channel" => clients.acl.denials(DenialReason::Channel),
-        _ => 0,
-    }
+pub(super) fn clients(out: &mut InfoText, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    let count = |is_counted: fn(&Client) -> bool| {
+        node.clients.iter().filter(|(_, client)| is_counted(client)).count()
+    };
+    lines!(out,
+        "connected_clients": node.connected_clients(),
+        "connected_priority_clients" if VALKEY_9_2: 0,
+        "cluster_connections": node.cluster_connections(),
+        "maxclients": node.config.maxclients,
+        "client_recent_max_input_buffer": 24,
+        "client_recent_max_output_buffer": 0,
+        "blocked_clients": node.clients.blocked_order.len(),
+        "tracking_clients": node.clients.tracked_keys.clients,
+        "pubsub_clients" if REDIS_7_4_VALKEY_8: count(Client::is_subscribed),
+        "watching_clients" if REDIS_7_4_VALKEY_8: count(|client| !client.watched.is_empty()),
+        "clients_in_timeout_table": 0,
+        "active_clients" if REDIS_8_8: 0,
+        "total_watched_keys" if REDIS_7_4_VALKEY_8: node.clients.watched_keys().len(),
+        "total_blocking_keys" if REDIS_7_4_VALKEY: node.clients.blocking_key_count(),
+        "total_blocking_keys_on_nokey" if REDIS_7_4_VALKEY: count_xreadgroup_keys(&node.clients),
+        "paused_reason" if VALKEY_8_1: "none",
+        "paused_actions" if VALKEY_8_1: "none",
+        "paused_timeout_milliseconds" if VALKEY_8_1: 0,
+    )
 }
 
 /// Returns the number of distinct keys on which an XREADGROUP is blocked.
@@ -283,12 +96,241 @@ fn count_xreadgroup_keys(clients: &ClientRegistry) -> usize {
     keys.len()
 }
 
+pub(super) fn persistence(out: &mut InfoText, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
+    let storage = &node.server.storage;
+    let now = ctx.now.secs();
+    let save_seconds = storage.saving_since().map(|start| now - start);
+    let rewrite_seconds = storage.child_start_time(ChildTask::Rewrite).map(|start| now - start);
+
+    lines!(out,
+        "loading": u8::from(node.is_loading()),
+        "async_loading" if REDIS_7: 0,
+        "current_cow_peak" if REDIS_7: 0,
+        "current_cow_size": 0,
+        "current_cow_size_age": 0,
+        "current_fork_perc": "0.00",
+        "current_save_keys_processed": 0,
+        "current_save_keys_total": 0,
+        "rdb_changes_since_last_save": storage.dirty,
+        "rdb_bgsave_in_progress": u8::from(storage.is_saving()),
+        "rdb_current_bgsave_type" if VALKEY_9_2: "none",
+        "rdb_last_bgsave_type" if VALKEY_9_2: "none",
+        "rdb_last_save_time": storage.last_save,
+        "rdb_last_bgsave_status": "ok",
+        "rdb_last_bgsave_time_sec": storage.last_duration.unwrap_or(-1),
+        "rdb_current_bgsave_time_sec": save_seconds.unwrap_or(-1),
+        "rdb_saves" if REDIS_7: 0,
+        "rdb_saves_consecutive_failures" if REDIS_8_6: 0,
+        "rdb_last_cow_size": 0,
+        "rdb_last_load_keys_expired" if REDIS_7: 0,
+        "rdb_last_load_keys_loaded" if REDIS_7: 0,
+        "aof_enabled": u8::from(node.config.appendonly),
+        "aof_rewrite_in_progress": u8::from(rewrite_seconds.is_some()),
+        "aof_rewrite_scheduled": u8::from(storage.rewrite_scheduled),
+        "aof_last_rewrite_time_sec": storage.last_rewrite_duration.unwrap_or(-1),
+        "aof_current_rewrite_time_sec": rewrite_seconds.unwrap_or(-1),
+        "aof_last_bgrewrite_status": "ok",
+        "aof_rewrites" if REDIS_7: 0,
+        "aof_rewrites_consecutive_failures" if REDIS_7: 0,
+        "aof_last_write_status": "ok",
+        "aof_last_cow_size": 0,
+        "backup_in_progress" if REDIS_8_10: 0,
+        "module_fork_in_progress": 0,
+        "module_fork_last_cow_size": 0,
+    )?;
+
+    if node.config.appendonly {
+        let size = &storage.append_only_size;
+        write!(out, "aof_current_size:{}\r\naof_base_size:{}\r\n", size.current, size.base)?;
+        write!(out, "aof_pending_rewrite:{}\r\n", u8::from(storage.rewrite_scheduled))?;
+        write!(out, "aof_buffer_length:0\r\naof_rewrite_buffer_length:0\r\n")?;
+        write!(out, "aof_pending_bio_fsync:0\r\naof_delayed_fsync:0\r\n")?;
+    }
+
+    if let Some(loading) = &node.loading {
+        out.write_str(&loading.info(ctx.now.secs()))?;
+    }
+    lines!(out,
+        "slot_migration_fork_in_progress" if VALKEY_9: 0,
+        "forkless_estimated_seconds_remaining" if VALKEY_9_2: -1,
+    )
+}
+
+pub(super) fn stats(out: &mut InfoText, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    // `percentage` multiplies by 100, so this divisor converts bytes to kilobytes.
+    const KILOBYTE_DIVISOR: u64 = 100 * 1_024;
+
+    let stats = &node.server.stats;
+    let [command_rate, input_rate, output_rate] = stats.traffic.rates();
+    lines!(out,
+        "total_connections_received": stats.connections,
+        "total_commands_processed": stats.commands,
+        "instantaneous_ops_per_sec": command_rate,
+        "total_net_input_bytes": stats.traffic.input,
+        "total_net_output_bytes": stats.traffic.output,
+        "total_net_repl_input_bytes" if REDIS_7: 0,
+        "total_net_repl_output_bytes" if REDIS_7: 0,
+        "total_net_cluster_slot_import_bytes" if VALKEY_9: 0,
+        "total_net_cluster_slot_export_bytes" if VALKEY_9: 0,
+        "instantaneous_input_kbps": percentage(input_rate, KILOBYTE_DIVISOR),
+        "instantaneous_output_kbps": percentage(output_rate, KILOBYTE_DIVISOR),
+        "instantaneous_input_repl_kbps" if REDIS_7: 0,
+        "instantaneous_output_repl_kbps" if REDIS_7: 0,
+        "rejected_connections": stats.refused_connections,
+        "rejected_priority_connections" if VALKEY_9_2: 0,
+        "sync_full": stats.sync_full,
+        "sync_partial_ok": stats.sync_partial,
+        "sync_partial_err": stats.sync_refused,
+        "expired_subkeys" if REDIS_7_4: 0,
+        "expired_subkeys_active" if REDIS_8_6: 0,
+        "expired_keys": stats.expired,
+        "expired_keys_active" if REDIS_8_6: 0,
+        "expired_fields" if VALKEY_9: 0,
+        "expired_stale_perc": percentage(stats.expired_stale_ratio, 1_000_000),
+        "expired_keys_with_volatile_items_stale_perc" if VALKEY_9: 0,
+        "expired_time_cap_reached_count": 0,
+        "expire_cycle_cpu_milliseconds": 0,
+        "evicted_keys": 0,
+        "blessed_keys" if REDIS_8_12: 0,
+        "evicted_clients" if REDIS_7: 0,
+        "evicted_scripts" if REDIS_7_4_VALKEY_8: node.clients.scripts.evicted,
+        "total_eviction_exceeded_time" if REDIS_7: 0,
+        "current_eviction_exceeded_time" if REDIS_7: 0,
+        "keyspace_hits": stats.hits,
+        "keyspace_misses": stats.misses,
+        "pubsub_channels": node.clients.subscriptions.channels.len(),
+        "pubsub_patterns": node.clients.subscriptions.patterns.len(),
+        "pubsubshard_channels" if REDIS_7: node.clients.subscriptions.shard_channels.len(),
+        "latest_fork_usec": 0,
+        "total_forks": stats.forks,
+        "migrate_cached_sockets": 0,
+        "slave_expires_tracked_keys": 0,
+        "active_defrag_hits": 0,
+        "active_defrag_misses": 0,
+        "active_defrag_key_hits": 0,
+        "active_defrag_key_misses": 0,
+        "total_active_defrag_time" if REDIS_7: 0,
+        "current_active_defrag_time" if REDIS_7: 0,
+        "tracking_total_keys": node.clients.tracked_keys.reader_counts().count(),
+        "tracking_total_items": node.clients.tracked_keys.reader_counts().sum::<usize>(),
+        "tracking_total_prefixes": node.clients.tracked_prefixes(),
+        "unexpected_error_replies": stats.unexpected_errors,
+        "total_error_replies": stats.errors.values().sum::<u64>(),
+        "dump_payload_sanitizations": 0,
+        "total_reads_processed": stats.commands,
+        "total_writes_processed": stats.commands,
+        "io_threaded_reads_processed": 0,
+        "io_threaded_writes_processed": 0,
+        "io_threaded_freed_objects" if VALKEY_8: 0,
+        "io_threaded_accept_processed" if VALKEY_8_1: 0,
+        "io_threaded_poll_processed" if VALKEY_8: 0,
+        "io_threaded_total_prefetch_batches" if REDIS_7_4_VALKEY_8: 0,
+        "io_threaded_total_prefetch_entries" if REDIS_7_4_VALKEY_8: 0,
+        "client_query_buffer_limit_disconnections" if REDIS_7_4_VALKEY_8: 0,
+        "client_output_buffer_limit_disconnections" if REDIS_7_4_VALKEY_8: stats.output_limit_disconnections,
+        "reply_buffer_shrinks" if REDIS_7: 0,
+        "reply_buffer_expands" if REDIS_7: 0,
+        "eventloop_cycles" if REDIS_7_4_VALKEY: 0,
+        "eventloop_duration_sum" if REDIS_7_4_VALKEY: 0,
+        "eventloop_duration_cmd_sum" if REDIS_7_4_VALKEY: 0,
+        "instantaneous_eventloop_cycles_per_sec" if REDIS_7_4_VALKEY: 0,
+        "instantaneous_eventloop_duration_usec" if REDIS_7_4_VALKEY: 0,
+        "eventloop_cycles_with_clients_processing" if REDIS_8_8: 0,
+        "total_client_processing_events" if REDIS_8_8: 0,
+        "avg_pipeline_length_sum" if REDIS_8_8: 0,
+        "avg_pipeline_length_cnt" if REDIS_8_8: 0,
+        "avg_pipeline_length" if REDIS_8_8: 0,
+        "slowlog_commands_count" if REDIS_8_8: 0,
+        "slowlog_commands_time_ms_max" if REDIS_8_8: 0,
+        "slowlog_commands_time_ms_sum" if REDIS_8_8: 0,
+        "slow_command_off_cpu_events" if REDIS_8_12: 0,
+        "eventloop_off_cpu_events" if REDIS_8_12: 0,
+        "eventloop_priority_cycles" if VALKEY_9_2: 0,
+        "eventloop_priority_duration_sum" if VALKEY_9_2: 0,
+        "eventloop_priority_duration_cmd_sum" if VALKEY_9_2: 0,
+        "hash_templates" if REDIS_8_10: 0,
+        "hash_template_keys" if REDIS_8_10: 0,
+        "acl_access_denied_auth" if REDIS_7_4_VALKEY: node.clients.acl.denials(DenialReason::Auth),
+        "acl_access_denied_cmd" if REDIS_7_4_VALKEY: node.clients.acl.denials(DenialReason::Command),
+        "acl_access_denied_key" if REDIS_7_4_VALKEY: node.clients.acl.denials(DenialReason::Key),
+        "acl_access_denied_channel" if REDIS_7_4_VALKEY: node.clients.acl.denials(DenialReason::Channel),
+        "acl_access_denied_tls_cert" if REDIS_8_6_VALKEY_9: 0,
+        "acl_access_denied_db" if VALKEY_9_1: 0,
+    )
+}
+
+pub(super) fn replication(out: &mut InfoText, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    out.write_str(&node.replication_info())
+}
+
+pub(super) fn cpu(out: &mut InfoText, _: &Node, _: &Ctx<'_>) -> fmt::Result {
+    lines!(out,
+        "used_cpu_sys": "0.000000",
+        "used_cpu_user": "0.000000",
+        "used_cpu_sys_children": "0.000000",
+        "used_cpu_user_children": "0.000000",
+        "used_cpu_sys_main_thread": "0.000000",
+        "used_cpu_user_main_thread": "0.000000",
+        "used_active_time_main_thread" if VALKEY_9_1: 0,
+    )
+}
+
+/// Writes the Commandstats section. CPU time is not modelled, so `usec` is always zero.
+pub(super) fn commands(out: &mut InfoText, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    node.server.stats.all_command_stats().try_for_each(|(name, stats)| {
+        write!(out, "cmdstat_{name}:calls={},usec=0,usec_per_call=0.00,", stats.calls)?;
+        write!(out, "rejected_calls={},failed_calls={}\r\n", stats.rejected, stats.failed)
+    })
+}
+
+pub(super) fn errors(out: &mut InfoText, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    for (code, count) in &node.server.stats.errors {
+        write!(out, "errorstat_{code}:count={count}\r\n")?;
+    }
+    Ok(())
+}
+
+pub(super) fn cluster(out: &mut InfoText, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    lines!(out, "cluster_enabled": u8::from(node.in_cluster_mode()))
+}
+
+pub(super) fn keyspace(out: &mut InfoText, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
+    for (number, keys) in node.keys.databases() {
+        let mut count = keys.len();
+        let mut expiring = keys.expiring_count();
+        if node.has_import_job() {
+            let jobs = &node.slot_migration;
+            count -= jobs.imported_slots().map(|slot| keys.count_in_slot(slot)).sum::<usize>();
+            expiring -= keys.deadlines().filter(|(_, key)| jobs.imports_key(key)).count();
+        }
+        if count == 0 {
+            continue;
+        }
+
+        let mean = match number {
+            0 => node.server.storage.mean_ttl,
+            // Only the expiry cycle of a master updates the average.
+            _ if !node.is_master() => 0,
+            _ => keys.mean_deadline().map_or(0, |mean| (mean - ctx.now.millis()).0.max(0)),
+        };
+        write!(out, "db{number}:keys={count},expires={expiring},avg_ttl={mean}")?;
+        if SHOWS_SUBEXPIRY.is_in(node.config.version.release()) {
+            write!(out, ",subexpiry={}", keys.hashes_with_deadlines())?;
+        }
+        if SHOWS_VOLATILE_ITEMS.is_in(node.config.version.release()) {
+            write!(out, ",keys_with_volatile_items={}", keys.hashes_with_deadlines())?;
+        }
+        write!(out, "\r\n")?;
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
     use std::fs;
     use std::path::Path;
 
-    use super::FIELDS;
     use crate::lab::Lab;
     use crate::lab::series::names_by_release;
     use sim_core::Version;
@@ -322,12 +364,23 @@ mod tests {
             "io_threaded_total_prefetch_entries",
         ];
 
+        let all_names = |version| BTreeSet::from_iter(names(version, "default"));
+        let newest = &all_names("redis-8.12") | &all_names("valkey-9.2");
+        let mut added = &newest - &all_names("6.2.3");
+        added.retain(|name| !shown_early.contains(&name.as_str()));
+
         let recording = include_str!("../../../tests/data/series/info.txt");
         for (release, real) in names_by_release(recording) {
-            for (since, _, names) in FIELDS {
-                for name in names.iter().filter(|name| !shown_early.contains(name)) {
-                    assert_eq!(since.is_in(release), real.contains(name), "{release:?}: {name}");
-                }
+            let mut versions = Version::one_per_series();
+            let (version, _) =
+                versions.find(|(_, it)| it.release().is_in_series_of(release)).unwrap();
+            let modelled = all_names(version);
+            for name in &added {
+                assert_eq!(
+                    modelled.contains(name),
+                    real.contains(name.as_str()),
+                    "{version}: {name}"
+                );
             }
         }
     }

@@ -3,8 +3,8 @@
 use std::fmt::{self, Write as _};
 
 use crate::Node;
-use crate::clients::info::lines;
 use crate::effect::Ctx;
+use crate::wire::info::{InfoText, lines};
 use sim_core::{ByRelease, Since};
 use sim_store::keys::{Keyspace, Value};
 
@@ -23,7 +23,7 @@ pub(crate) const BUILTIN_MODULE: ByRelease<Option<BuiltinModule>> = ByRelease(No
 ]);
 
 /// Writes the TLS section. TLS is not modelled, so there are no certificates.
-pub(super) fn tls(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
+pub(super) fn tls(out: &mut InfoText, _: &Node, _: &Ctx<'_>) -> fmt::Result {
     ["server", "client", "ca"].into_iter().try_for_each(|certificate| {
         write!(out, "tls_{certificate}_cert_serial:none\r\n")?;
         write!(out, "tls_{certificate}_cert_expires_in_seconds:0\r\n")
@@ -31,14 +31,14 @@ pub(super) fn tls(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
 }
 
 /// Writes the Threads section, with a single I/O thread.
-pub(super) fn threads(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+pub(super) fn threads(out: &mut InfoText, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     let clients = node.connected_clients();
     let commands = node.server.stats.commands;
     write!(out, "io_thread_0:clients={clients},reads={commands},writes={commands}\r\n")
 }
 
 /// Lists the built-in module, if the release has one.
-pub(super) fn modules(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+pub(super) fn modules(out: &mut InfoText, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     let release = node.config.version.release();
     let Some(BuiltinModule { name, options, .. }) = BUILTIN_MODULE.get(release) else {
         return Ok(());
@@ -51,7 +51,7 @@ pub(super) fn modules(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result
 
 /// Writes the Latencystats section. Commands take no virtual time, so every percentile is reported
 /// as one nanosecond, the smallest possible value.
-pub(super) fn latency(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+pub(super) fn latency(out: &mut InfoText, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     for (name, stats) in node.server.stats.all_command_stats() {
         if stats.calls > 0 {
             write!(out, "latency_percentiles_usec_{name}:p50=0.001,p99=0.001,p99.9=0.001\r\n")?;
@@ -61,26 +61,27 @@ pub(super) fn latency(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result
 }
 
 /// Writes the same fields as CLUSTER INFO (§10.1).
-pub(super) fn cluster_info(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+pub(super) fn cluster_info(out: &mut InfoText, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     if node.in_cluster_mode() { out.write_str(&node.cluster_info_text()) } else { Ok(()) }
 }
 
-pub(super) fn engines(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
+pub(super) fn engines(out: &mut InfoText, _: &Node, _: &Ctx<'_>) -> fmt::Result {
     lines!(out,
         "engines_count": 1,
-        "engines_total_used_memory": 75_776,
+        "engines_total_used_memory": 75776,
         "engines_total_memory_overhead": 56,
         "engine_0": "name=LUA,module=lua,abi_version=4,used_memory=75776,memory_overhead=56",
     )
 }
 
 /// Writes the Keysizes section, a histogram of value sizes in power-of-two buckets.
-pub(super) fn key_sizes(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
-    node.keys.databases().try_for_each(|(number, keys)| key_sizes_of(out, number, keys))
+pub(super) fn key_sizes(out: &mut InfoText, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    let mut databases = node.keys.databases().filter(|(_, keys)| !keys.is_empty());
+    databases.try_for_each(|(number, keys)| key_sizes_of(out, number, keys))
 }
 
 /// Writes one database's lines of INFO KEYSIZES: a power-of-two histogram of sizes for each type.
-fn key_sizes_of(out: &mut String, database: u32, keys: &Keyspace) -> fmt::Result {
+fn key_sizes_of(out: &mut InfoText, database: u32, keys: &Keyspace) -> fmt::Result {
     const KINDS: [&str; 5] =
         ["strings_sizes", "lists_items", "sets_items", "zsets_items", "hashes_items"];
     /// One bucket for each power of two below 2^63, plus one for empty strings.
@@ -101,13 +102,11 @@ fn key_sizes_of(out: &mut String, database: u32, keys: &Keyspace) -> fmt::Result
         counts[kind][bucket] += 1;
     }
 
-    for (name, counts) in KINDS.iter().zip(counts) {
+    for (name, counts) in KINDS.iter().zip(&counts).filter(|(_, counts)| **counts != [0; BUCKETS]) {
         let used = counts.iter().enumerate().filter(|(_, count)| **count > 0);
         let texts: Vec<String> =
             used.map(|(bucket, count)| format!("{}={count}", bucket_label(bucket))).collect();
-        if !texts.is_empty() {
-            write!(out, "db{database}_distrib_{name}:{}\r\n", texts.join(","))?;
-        }
+        write!(out, "db{database}_distrib_{name}:{}\r\n", texts.join(","))?;
     }
     Ok(())
 }
