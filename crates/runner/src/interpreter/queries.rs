@@ -62,7 +62,8 @@ pub enum RedirectPolicy {
 }
 
 struct QueryOutcome {
-    verdict: QueryVerdict,
+    /// The result of the round that decides.
+    result: RoundResult,
     /// The longest time that one command took, including its retries.
     max_latency: Span,
 }
@@ -115,10 +116,9 @@ impl dyn Backend<'_> + '_ {
             ReplyTimeout::Client => NEVER,
         };
         match self.run_query(query, reply_timeout, &deadline) {
-            Ok(QueryOutcome { verdict, max_latency }) => {
-                Ok(verdict
-                    .map(|warning| warning.or_else(|| late_reply_warning(query, max_latency))))
-            }
+            Ok(QueryOutcome { result, max_latency }) => Ok(self
+                .verdict(query, result)
+                .map(|warning| warning.or_else(|| late_reply_warning(query, max_latency)))),
             Err(Halt::TimeLimit) if self.now() < self.script().time_limit => {
                 Ok(Err(self.describe_no_reply(&query.target)))
             }
@@ -141,17 +141,18 @@ impl dyn Backend<'_> + '_ {
 
         let mut last_mismatch = None;
         loop {
-            let verdict = match self.run_query(query, ReplyTimeout::Client, &|_| step_deadline) {
-                Ok(outcome) => outcome.verdict.map(|warning| self.script_mut().warn(warning)),
+            let result = match self.run_query(query, ReplyTimeout::Client, &|_| step_deadline) {
+                Ok(outcome) => outcome.result,
                 Err(Halt::TimeLimit) => break,
                 Err(halt) => return Err(halt),
             };
-            match verdict {
+            if result.passes(query) {
+                let warning = self.verdict(query, result).unwrap_or_default();
+                self.script_mut().warn(warning);
                 // If the first reply matches, the condition already held before the wait.
-                Ok(()) if last_mismatch.is_none() => return Ok(Some("already true".to_owned())),
-                Ok(()) => return Ok(None),
-                Err(reply) => last_mismatch = Some(reply),
+                return Ok(last_mismatch.is_none().then(|| "already true".to_owned()));
             }
+            last_mismatch = Some(result);
 
             let next_attempt = self.now() + PERIOD;
             self.advance(next_attempt.min(give_up_at))?;
@@ -164,7 +165,8 @@ impl dyn Backend<'_> + '_ {
         if hit_run_limit && self.script().has_requested_stop() {
             return Err(Halt::TimeLimit);
         }
-        let found = last_mismatch.unwrap_or_else(|| self.describe_no_reply(&query.target));
+        let found = last_mismatch
+            .map_or_else(|| self.describe_no_reply(&query.target), RoundResult::into_description);
         Err(self.timeout_error(begin, hit_run_limit, StateAtFailure::description(&found)))
     }
 
@@ -198,7 +200,8 @@ impl dyn Backend<'_> + '_ {
     /// Runs a query the requested number of times. The inner error describes the first unexpected
     /// reply. The outer error halts the run, and is `Halt::TimeLimit` if the deadline is reached.
     fn execute_query(&mut self, query: &ClientQuery, deadline: Time) -> RunResult<QueryResult> {
-        Ok(self.run_query(query, ReplyTimeout::Client, &|_| deadline)?.verdict.map(drop))
+        let outcome = self.run_query(query, ReplyTimeout::Client, &|_| deadline)?;
+        Ok(outcome.result.into_verdict(query).map(drop))
     }
 
     fn run_query(
@@ -210,7 +213,8 @@ impl dyn Backend<'_> + '_ {
         let mut max_latency = Span::ZERO;
         let nodes = self.target_nodes(&query.target);
         if nodes.is_empty() {
-            return Ok(QueryOutcome { verdict: Err("no node is running".to_owned()), max_latency });
+            let result = RoundResult::Unanswered("no node is running".to_owned());
+            return Ok(QueryOutcome { result, max_latency });
         }
 
         let follows_redirects =
@@ -223,7 +227,7 @@ impl dyn Backend<'_> + '_ {
         }
 
         let mut round = 0;
-        let verdict = loop {
+        let result = loop {
             let mut replies = Vec::new();
             for (index, &node) in nodes.iter().enumerate() {
                 let sent_at = self.now();
@@ -260,15 +264,19 @@ impl dyn Backend<'_> + '_ {
             let result = replies::check_round(query, &replies, round);
             round += 1;
             if round >= query.times || !matches!(result, RoundResult::Match { .. }) {
-                break result.into_verdict(query);
+                break result;
             }
         };
 
         for client in &mut clients {
             client.close(self.transport());
         }
-        let verdict = verdict.map(|warning| warning.or_else(|| self.skipped_node_warning(query)));
-        Ok(QueryOutcome { verdict, max_latency })
+        Ok(QueryOutcome { result, max_latency })
+    }
+
+    fn verdict(&self, query: &ClientQuery, result: RoundResult) -> QueryVerdict {
+        let warning = result.into_verdict(query)?;
+        Ok(warning.or_else(|| self.skipped_node_warning(query)))
     }
 
     /// Returns a warning if `on all ping` has left out a node, since finding one is its only use.

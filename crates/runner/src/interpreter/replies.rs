@@ -4,6 +4,8 @@
 use sim_scenario::WarningKind;
 use std::cmp::Ordering;
 
+use memchr::memmem;
+
 use crate::interpreter::error_match::{ErrorMatch, has_other_code, name_of_error};
 use crate::interpreter::queries::QueryVerdict;
 use crate::interpreter::truth::Truth;
@@ -28,17 +30,45 @@ pub(super) enum RoundResult {
     Mismatch { found: String, warning: Option<PendingWarning> },
     /// A reply is missing or cannot be tested, which also fails a negated query.
     Unanswered(String),
+    /// The same, because INFO lacks the field. A wait can get thousands of these, and describes one.
+    MissingField { node: String, field: String, info: String },
 }
 
 impl RoundResult {
     /// Applies the query's negation.
-    pub(super) fn into_verdict(self, query: &ClientQuery) -> QueryVerdict {
+    pub(super) fn passes(&self, query: &ClientQuery) -> bool {
         match self {
-            RoundResult::Match { warning, .. } if !query.negated => Ok(warning),
-            RoundResult::Mismatch { warning, .. } if query.negated => Ok(warning),
+            RoundResult::Match { .. } => !query.negated,
+            RoundResult::Mismatch { .. } => query.negated,
+            RoundResult::Unanswered(_) | RoundResult::MissingField { .. } => false,
+        }
+    }
+
+    pub(super) fn into_verdict(self, query: &ClientQuery) -> QueryVerdict {
+        let passes = self.passes(query);
+        match self {
+            RoundResult::Match { warning, .. } | RoundResult::Mismatch { warning, .. }
+                if passes =>
+            {
+                Ok(warning)
+            }
+            failure => Err(failure.into_description()),
+        }
+    }
+
+    pub(super) fn into_description(self) -> String {
+        match self {
             RoundResult::Match { found, .. }
             | RoundResult::Mismatch { found, .. }
-            | RoundResult::Unanswered(found) => Err(found),
+            | RoundResult::Unanswered(found) => found,
+            RoundResult::MissingField { node, field, info } => {
+                let names = info.lines().filter_map(|line| Some(line.split_once(':')?.0));
+                let mut message = format!("{node}: INFO has no field `{field}`");
+                if let Some(similar) = suggest::nearest(&field, names) {
+                    message += &format!("; did you mean `{similar}`?");
+                }
+                message
+            }
         }
     }
 }
@@ -100,10 +130,18 @@ pub(super) fn check_round(query: &ClientQuery, replies: &[NamedReply], round: u6
                 ErrorMatch::Explicit => {}
             }
         }
-        match text_to_check(query, reply, node, round) {
-            Ok(text) => answers.push(CheckedText { node, text }),
-            Err(reason) => return RoundResult::Unanswered(reason),
+        let mut text = text_to_check(query, reply, round);
+        if let Some(field) = &query.field {
+            let Some(value) = info_field(&text, field) else {
+                return RoundResult::MissingField {
+                    node: node.clone(),
+                    field: field.clone(),
+                    info: text,
+                };
+            };
+            text = value.to_owned();
         }
+        answers.push(CheckedText { node, text });
     }
 
     match find_failure(query, &answers, round) {
@@ -223,12 +261,7 @@ fn is_about_other_error(query: &ClientQuery, error: &str, round: u64) -> bool {
 }
 
 /// Converts a node's reply to the text that the query compares with its expected value.
-fn text_to_check(
-    query: &ClientQuery,
-    reply: &Reply,
-    node: &str,
-    round: u64,
-) -> Result<String, String> {
+fn text_to_check(query: &ClientQuery, reply: &Reply, round: u64) -> String {
     // redis-cli prints nil as an empty line to a pipe and as `(nil)` to a terminal. Accept both.
     if matches!(reply, Reply::Nil | Reply::NilArray) {
         match &query.check {
@@ -237,15 +270,15 @@ fn text_to_check(
             | ReplyCheck::Contains(expected)
                 if ["nil", NIL].contains(&expected.at(round).as_str()) =>
             {
-                return Ok(expected.at(round));
+                return expected.at(round);
             }
             ReplyCheck::Equal(expected) if !expected.at(round).is_empty() => {
-                return Ok(NIL.to_owned());
+                return NIL.to_owned();
             }
             _ => {}
         }
     }
-    requested_part(query, reply, node)
+    text(reply)
 }
 
 /// Describes the first two answers that differ, if any do.
@@ -265,27 +298,21 @@ fn describe_duplicate(answers: &[CheckedText<'_>]) -> Option<String> {
     None
 }
 
-/// Returns the requested INFO field, or the whole reply if no field was requested. A missing field
-/// is an error.
-fn requested_part(query: &ClientQuery, reply: &Reply, node: &str) -> Result<String, String> {
-    let text = text(reply);
-    let Some(field) = &query.field else { return Ok(text) };
-
-    let fields = text.lines().filter_map(|line| line.split_once(':'));
-    if let Some((_, value)) = fields.clone().find(|(name, _)| name == field) {
-        return Ok(value.to_owned());
-    }
-
-    let mut message = format!("{node}: INFO has no field `{field}`");
-    if let Some(similar) = suggest::nearest(field, fields.map(|(name, _)| name)) {
-        message += &format!("; did you mean `{similar}`?");
-    }
-    Err(message)
+fn info_field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
+    memmem::find_iter(info.as_bytes(), name).find_map(|start| {
+        let (before, from_name) = info.split_at(start);
+        let starts_line = before.is_empty() || before.ends_with('\n');
+        let (found, value) = from_name.lines().next()?.split_once(':')?;
+        (starts_line && found == name).then_some(value)
+    })
 }
 
 /// Formats a reply as redis-cli does when its output is a pipe.
 pub(crate) fn text(reply: &Reply) -> String {
-    String::from_utf8_lossy(&format::raw(reply)).trim_end().to_owned()
+    let mut text =
+        String::from_utf8(format::raw(reply)).unwrap_or_else(|bad| bad.into_utf8_lossy());
+    text.truncate(text.trim_end().len());
+    text
 }
 
 /// Shortens a reply to a single line for an error message.
@@ -326,6 +353,15 @@ fn compare_number(text: &str, number: i64) -> Option<Ordering> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_info_field_needs_its_whole_name() {
+        let info = "hz_max:1\r\nconfigured_hz:2\r\nos:hz:3\r\nhz:4\r\nzone:";
+        assert_eq!(info_field(info, "hz"), Some("4"));
+        assert_eq!(info_field(info, "hz_max"), Some("1"));
+        assert_eq!(info_field(info, "zone"), Some(""));
+        assert_eq!(info_field(info, "max"), None);
+    }
 
     #[test]
     fn comparisons_name_the_first_offending_pair() {
