@@ -275,7 +275,7 @@ impl RngStream {
     }
 
     /// Returns a random span in `low..=high`.
-    #[inline]
+    #[inline(always)]
     pub fn span(&mut self, low: Span, high: Span) -> Span {
         match high.0.saturating_sub(low.0) {
             0 => low,

@@ -329,7 +329,7 @@ impl Node {
 
     /// Runs the periodic tasks in the same order as `serverCron` (§0.1.4).
     fn server_cron(&mut self, ctx: &mut Ctx<'_>) {
-        let took_fast_path = self.try_peers_only_cron(ctx);
+        let took_fast_path = self.try_cluster_cron_only(ctx);
         if took_fast_path {
             return;
         }

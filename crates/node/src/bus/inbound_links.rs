@@ -13,6 +13,7 @@ use fixedbitset::FixedBitSet;
 
 use crate::bus::handshake::handshake_timeout;
 use crate::bus::{Bus, BusCtx, BusLine, later};
+use crate::config::Config;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
@@ -57,6 +58,11 @@ impl InboundLinks {
     #[inline]
     pub(super) fn has_link(&self, ix: PeerIx) -> bool {
         self.linked_peers.contains(ix.index())
+    }
+
+    /// Makes the scan due in the next cron run instead of this one.
+    pub(super) fn postpone_scan(&mut self, now: Millis) {
+        self.next_scan = now + Millis(1);
     }
 
     /// Records a MEET, which gives the peer another handshake timeout to connect back.
@@ -167,19 +173,9 @@ impl Bus {
     }
 
     /// Resends MEET to healthy, connected peers that have had no inbound link for too long.
-    #[inline]
     pub(super) fn resend_meets(&mut self, ctx: &mut BusCtx<'_>) {
-        // The wait is longer than the interval only after the clock has been set back.
-        let wait = self.inbound_links.next_scan - ctx.now.millis();
-        if wait <= Millis(0) || wait > SCAN_INTERVAL {
-            self.scan_inbound_links(ctx);
-        }
-    }
-
-    /// Sends another MEET to each peer that has not connected back within the handshake timeout.
-    fn scan_inbound_links(&mut self, ctx: &mut BusCtx<'_>) {
         let now = ctx.now.millis();
-        for peer in self.peers_to_meet_again(now, handshake_timeout(ctx.config)) {
+        for peer in self.peers_to_meet_again(ctx.config, now) {
             let Some(outbound) = self.table.link(peer) else { continue };
             self.inbound_links.note_meet(peer, now);
             self.table.set_flags(peer, Flags::MEET);
@@ -188,9 +184,18 @@ impl Bus {
         }
     }
 
-    /// Returns the connected peers that have had no inbound link for longer than `timeout`, in table
-    /// order. Also schedules the next scan.
-    fn peers_to_meet_again(&mut self, now: Millis, timeout: Millis) -> Vec<PeerIx> {
+    /// Returns true if the cron has to look for missing inbound links.
+    #[inline(always)]
+    pub(crate) fn is_meet_scan_due(&self, now: Millis) -> bool {
+        // The wait is longer than the interval only after the clock has been set back.
+        let next_scan = self.inbound_links.next_scan;
+        later::repeats_meet(self) && (next_scan <= now || next_scan > now + SCAN_INTERVAL)
+    }
+
+    /// Returns the connected peers that have had no inbound link for longer than the handshake timeout, in
+    /// table order. Also schedules the next scan.
+    pub(super) fn peers_to_meet_again(&mut self, config: &Config, now: Millis) -> Vec<PeerIx> {
+        let timeout = handshake_timeout(config);
         let ignored_flags = Flags::MYSELF
             | Flags::NOADDR
             | Flags::HANDSHAKE

@@ -23,7 +23,7 @@ impl Bus {
         let mut unlinked = std::mem::take(&mut ctx.out.cron_scratch);
         self.table.collect_unlinked(&mut unlinked);
 
-        let mut throttle = later::ReconnectThrottle::of(self, ctx);
+        let mut throttle = later::ReconnectThrottle::of(self, ctx.config, ctx.now.millis());
         for &peer in &unlinked {
             if throttle.admits(self.table.link_ctime(peer), self.inbound_links.has_link(peer)) {
                 self.connect(ctx, peer);

@@ -112,6 +112,20 @@ impl Bus {
         observe::cluster_state(self, ctx);
     }
 
+    /// Has the effect of `update_state` if that leaves the cluster down for the same reason, and returns true.
+    #[inline(never)]
+    pub(super) fn stays_down(&mut self, config: &Config, now: Millis) -> bool {
+        if self.is_in_startup_delay(config, now) {
+            return true;
+        }
+        if later::may_abandon_election(self) {
+            return false;
+        }
+        let reason = self.down_reason;
+        let is_down = !self.evaluate_state(config, now) || self.is_in_rejoin_delay(config, now);
+        is_down && self.down_reason == reason
+    }
+
     /// Returns true if this node is a master that has only just started (§6.6.2).
     fn is_in_startup_delay(&self, config: &Config, now: Millis) -> bool {
         self.is_master()

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::clients::client::ClientFlags;
 use crate::clients::command::{
-    CommandFlags, Spec, is_shard_channel_command, script_declares_writes, transaction,
+    CommandError, CommandFlags, Spec, is_shard_channel_command, script_declares_writes, transaction,
 };
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
@@ -109,7 +109,7 @@ impl KeySummary<'_> {
 
 impl Redirect {
     /// Returns the error reply for this redirect (§11.2-§11.8).
-    pub(crate) fn text(self, node: &Node, ctx: &Ctx<'_>) -> String {
+    pub(crate) fn error(self, node: &Node, ctx: &Ctx<'_>) -> CommandError {
         let fixed = match self {
             Redirect::CrossSlot => "CROSSSLOT Keys in request don't hash to the same slot",
             Redirect::TryAgain => "TRYAGAIN Multiple keys request during rehashing of slot",
@@ -119,10 +119,14 @@ impl Redirect {
             Redirect::DownForWrites => {
                 "CLUSTERDOWN The cluster is down and only accepts read commands"
             }
-            Redirect::Moved(slot, to) => return format_redirect("MOVED", slot, to, node, ctx),
-            Redirect::Ask(slot, to) => return format_redirect("ASK", slot, to, node, ctx),
+            Redirect::Moved(slot, to) => {
+                return CommandError::with_code(format_redirect("MOVED", slot, to, node, ctx));
+            }
+            Redirect::Ask(slot, to) => {
+                return CommandError::with_code(format_redirect("ASK", slot, to, node, ctx));
+            }
         };
-        fixed.to_owned()
+        CommandError::from_static(fixed)
     }
 }
 

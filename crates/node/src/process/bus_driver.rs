@@ -99,6 +99,7 @@ impl Node {
 
     #[cold]
     fn run_bus_steps(&mut self, ctx: &mut Ctx<'_>, steps: Vec<BusStep>) {
+        self.note_bus_decision();
         for step in steps {
             match step {
                 BusStep::Apply(decision) => self.apply_decision(ctx, decision),

@@ -1,13 +1,12 @@
-//! Fast paths for cron runs that have nothing to do, or only need to check peers.
+//! Skips the parts of a cron run that have nothing to do.
 //!
-//! An idle server runs its cron ten times a second, and most runs only increment a counter. After a
-//! full run, the node records the conditions under which it will stay idle. While those hold, later
-//! runs cost almost nothing.
+//! A server runs its cron ten times a second, and most runs only increment a counter, even during a
+//! fault. A full run plans how long the clients and the storage stay idle. Until then, a run consists of
+//! `clusterCron`, and needs no tick if that has no effects either.
 
 use crate::Node;
 use crate::bus::Bus;
 use crate::effect::{Ctx, Input};
-use crate::table::PeerCounts;
 use crate::wire::packet::MessageType;
 use crate::wire::replication::{ReplMessage, StreamCommand};
 use crate::{CLUSTER_CRON_PERIOD, REPLICATION_CRON_PERIOD, STALL_THRESHOLD};
@@ -20,8 +19,6 @@ pub(crate) struct IdleCron {
     next_full_run: u64,
     /// The table's topology counter at the last full run.
     topology_revision: u64,
-    /// The time from a peer's last pong until the next ping is due.
-    ping_interval: Millis,
     /// The time of the next save point, assuming no further changes.
     next_save: Millis,
     /// True if the keys and blocked clients must be rechecked because an input may have changed
@@ -47,35 +44,34 @@ impl Node {
         if self.bus.naive {
             return false;
         }
-        let table = &self.bus.table;
-        let is_quiet = table.counts() == PeerCounts::default()
-            && !self.bus.is_random_ping_next()
-            && table.all_replied_since(now - self.process.idle_cron.ping_interval)
-            && self.needs_only_peer_checks(now);
-        if is_quiet {
-            self.process.cached_time = now;
-            self.process.cron_loops += 1;
-            self.bus.skip_cron();
-        }
-        is_quiet
-    }
-
-    /// Returns true if this cron run only needs to check the peers. That is the case while the plan
-    /// made by the last full run is valid. Updates the plan if commands may have affected it.
-    #[inline(always)]
-    fn needs_only_peer_checks(&mut self, now: Millis) -> bool {
-        let plan = &self.process.idle_cron;
-        let is_stalled = now - self.process.cached_time > STALL_THRESHOLD;
-        if self.process.cron_loops >= plan.next_full_run || is_stalled {
+        if !self.needs_only_cluster_cron(now) {
             return false;
         }
+        if self.bus.is_meet_scan_due(now)
+            && !self.config.appendonly
+            && self.server.storage.child.is_none()
+        {
+            self.bus.postpone_meet_scan_if_idle(&self.config, now);
+        }
 
-        let bus = &self.bus;
-        let is_cluster_stable = bus.state_ok
-            && !bus.has_deferred_work()
-            && bus.table.topology_revision() == plan.topology_revision
-            && bus.table.counts().handshakes == 0;
-        if !is_cluster_stable {
+        let is_skipped = !self.has_append_only_work() && self.bus.try_skip_cron(&self.config, now);
+        if is_skipped {
+            self.process.cached_time = now;
+            self.process.cron_loops += 1;
+        }
+        is_skipped
+    }
+
+    /// Returns true while the plan of the last full run is valid. Updates the plan if commands may have
+    /// affected it.
+    #[inline(always)]
+    fn needs_only_cluster_cron(&mut self, now: Millis) -> bool {
+        let plan = &self.process.idle_cron;
+        let is_stalled = now - self.process.cached_time > STALL_THRESHOLD;
+        if self.process.cron_loops >= plan.next_full_run
+            || is_stalled
+            || self.bus.table.topology_revision() != plan.topology_revision
+        {
             return false;
         }
 
@@ -87,19 +83,21 @@ impl Node {
         self.process.cron_loops < plan.next_full_run && now < plan.next_save
     }
 
-    /// Runs the fast path that only checks peers. Returns false if a full cron run is needed.
+    /// Runs only `clusterCron`. Returns false if a full cron run is needed.
     #[inline]
-    pub(crate) fn try_peers_only_cron(&mut self, ctx: &mut Ctx<'_>) -> bool {
+    pub(crate) fn try_cluster_cron_only(&mut self, ctx: &mut Ctx<'_>) -> bool {
         #[cfg(test)]
         if self.bus.naive {
             return false;
         }
         let now = ctx.now.millis();
-        if !self.needs_only_peer_checks(now) {
+        if !self.needs_only_cluster_cron(now) {
             return false;
         }
         self.process.cached_time = now;
-        self.with_bus(ctx, Bus::peers_only_cron);
+        // The reason for an outage can change without a notice.
+        self.clients.admission.is_stale |= !self.bus.state_ok;
+        self.with_bus(ctx, Bus::cron_with_same_config);
         self.process.cron_loops += 1;
         true
     }
@@ -135,6 +133,12 @@ impl Node {
         }
     }
 
+    /// Notes that the bus has told the rest of the node to change.
+    pub(crate) fn note_bus_decision(&mut self) {
+        self.process.idle_cron.needs_recheck = true;
+        self.clients.admission.is_stale = true;
+    }
+
     /// Determines how many of the upcoming cron runs can take a fast path. Called after each full
     /// cron run.
     pub(crate) fn plan_idle_crons(&mut self) {
@@ -142,13 +146,15 @@ impl Node {
         if self.in_cluster_mode()
             && self.tick_period() == CLUSTER_CRON_PERIOD
             && !self.is_shutting_down()
+            && !self.is_loading()
             && self.is_idle()
+            && self.bus.is_settled(&self.config)
+            && (self.bus.is_master() || self.replication.master.is_some())
         {
             let loops = self.process.cron_loops;
             self.process.idle_cron = IdleCron {
                 next_full_run: loops + runs_until_period(loops),
                 topology_revision: self.bus.table.topology_revision(),
-                ping_interval: Bus::ping_interval(&self.config),
                 next_save: self.next_save(),
                 needs_recheck: false,
             };
@@ -165,18 +171,12 @@ impl Node {
         self.process.idle_cron.needs_recheck = false;
     }
 
-    fn is_idle(&mut self) -> bool {
-        !self.bus.manual_failover.in_progress()
-            && self.clients.is_idle()
+    fn is_idle(&self) -> bool {
+        self.clients.is_idle()
             && (self.config.idle_timeout == 0 || self.clients.is_empty())
             && self.slot_migration.is_idle()
             && self.is_storage_idle()
             && !self.has_frequent_background_writes()
-            && (self.bus.is_master() || self.is_idle_replica())
-    }
-
-    fn is_idle_replica(&mut self) -> bool {
-        self.replication.master.is_some() && self.bus.is_idle_replica(&self.config)
     }
 }
 

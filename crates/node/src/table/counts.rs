@@ -110,6 +110,9 @@ impl Table {
 
         self.refresh_eligible(ix, link.is_some());
         self.peers[ix.index()].set_link(link);
+        if link.is_some() {
+            self.note_silence_of(ix);
+        }
     }
 
     #[inline(always)]
@@ -133,6 +136,7 @@ impl Table {
     pub(super) fn store_flags(&mut self, ix: PeerIx, flags: Flags) {
         let has_initial_flags = !self.shares_names || self.names.initial_flags(ix) == Some(flags);
         self.hot_state.set_flags(ix, flags, has_initial_flags);
+        self.require_peer_checks();
         let needs_link = !self.has_ordinary_link(ix) && !flags.any(NO_CONNECT_FLAGS);
         let marks = &mut self.marks[ix.index()];
         marks.set(NEEDS_LINK, needs_link);
@@ -195,6 +199,7 @@ impl Table {
         marks.set(PING_PENDING, !time.is_never());
         marks.set(IN_BASELINE | AWAITS_TIMEOUT, false);
         self.refresh_healthy(ix);
+        self.note_silence(if time.is_never() { self.pong_received(ix) } else { time });
     }
 
     /// Records a pong received directly from a node.
@@ -203,6 +208,7 @@ impl Table {
         self.note_ping_or_pong(ix);
         self.peer_mut(ix).direct_pong_time = time;
         self.hot_state.set_pong(ix, whole_seconds(time));
+        self.note_silence(time);
     }
 
     /// Updates a node's pong time with a value from gossip, if that value is more recent (§5.9.2).

@@ -102,6 +102,18 @@ impl Table {
         }
     }
 
+    /// Notes the silence of the peers that [`collect_silent_peers`](Table::collect_silent_peers) has left
+    /// out for this cutoff.
+    #[inline]
+    pub(crate) fn note_silence_of_others(&mut self, pong_cutoff: Millis) {
+        if self.parked.len() > 0 {
+            return self.require_peer_checks();
+        }
+        let after_cutoff = i64::from(whole_seconds(pong_cutoff)) + 1;
+        let earliest = i64::from(self.hot_state.earliest_pong()).max(after_cutoff);
+        self.note_silence(Millis(earliest * 1_000));
+    }
+
     /// Returns true if every other peer is on the fast path and has replied since `cutoff`. The
     /// check is conservative, so false negatives are possible.
     #[inline]

@@ -44,6 +44,7 @@ mod probabilities;
 pub(crate) mod reports;
 mod sampler;
 pub(crate) mod scratch;
+mod silence;
 mod small_sample;
 mod snapshot;
 mod suspects;
@@ -89,6 +90,7 @@ pub struct Table {
     /// The time of each pending ping in whole seconds, as gossip needs it.
     ping_secs: Vec<u32>,
     parked: parked::ParkedPeers,
+    silence: silence::SilenceBound,
     suspects: suspects::SuspectCache,
     baseline: snapshot::Baseline,
     /// The share of `topology` that is due to PFAIL and FAIL flags alone.
@@ -140,6 +142,7 @@ impl Table {
             marks: Vec::new(),
             ping_secs: Vec::new(),
             parked: parked::ParkedPeers::default(),
+            silence: silence::SilenceBound::UNKNOWN,
             suspects: suspects::SuspectCache::default(),
             baseline: snapshot::Baseline::default(),
             failure_changes: 0,
@@ -190,6 +193,7 @@ impl Table {
     #[inline]
     pub(crate) fn set_data_received(&mut self, ix: PeerIx, time: Millis) {
         self.peers[ix.index()].data_received = time;
+        self.note_silence(time);
     }
 
     #[inline]
@@ -200,6 +204,7 @@ impl Table {
     #[inline]
     pub(crate) fn set_link_ctime(&mut self, ix: PeerIx, time: Millis) {
         self.peers[ix.index()].link_ctime = time;
+        self.note_silence(time);
     }
 
     /// Returns a node's rarely used fields.

@@ -170,6 +170,9 @@ impl Table {
             self.set_dialling(attempt.ix, true);
         }
 
+        if !attempts.is_empty() {
+            self.require_peer_checks();
+        }
         self.parked.dialled_at = now;
         self.parked.attempts = attempts;
         self.parked.attempts.len()

@@ -1,28 +1,81 @@
 //! Skips the parts of `clusterCron` that have nothing to do (§7).
 //!
 //! Redis scans every peer on every run. Here, a run visits only the peers that may need attention,
-//! and `process::idle_cron` shortens or skips the runs of an idle node. A property test checks that
+//! and `process::idle_cron` skips the runs that have nothing to do. A property test checks that
 //! the result is the same.
 
 use super::RANDOM_PING_INTERVAL_TICKS;
 use crate::bus::{Bus, BusCtx, later};
 use crate::config::Config;
 use crate::effect::Effect;
-use crate::table::PeerIx;
+use crate::table::{PeerCounts, PeerIx};
+use crate::wire::flags::Flags;
 use sim_core::Millis;
 
 impl Bus {
-    /// A fast path for `cluster_cron` that only pings and checks peers, used when no other work is
-    /// due (§7.1-§7.4).
-    pub(crate) fn peers_only_cron(&mut self, ctx: &mut BusCtx<'_>) {
-        self.cron_iteration += 1;
-        let old_topology = self.table.topology_revision();
-        self.pfail_nodes = self.table.counts().pfail;
+    /// Returns true if only the peers, the clock and the cluster state can give the cron work. That lasts
+    /// until the topology changes, or the node gets an input other than a heartbeat.
+    pub(crate) fn is_settled(&mut self, config: &Config) -> bool {
+        self.table.counts().handshakes == 0
+            && !self.manual_failover.in_progress()
+            && (self.is_master() || self.is_idle_replica(config))
+    }
 
-        let new_pfail = self.probe_peers(ctx);
-        if new_pfail || self.table.topology_revision() != old_topology {
-            self.end_cluster_cron(ctx, new_pfail);
+    /// Completes a cron run of a [settled](Bus::is_settled) bus if it has no effects, and returns true.
+    /// What it has changed otherwise, the ordinary run changes in the same way.
+    #[inline(always)]
+    pub(crate) fn try_skip_cron(&mut self, config: &Config, now: Millis) -> bool {
+        let has_work = self.is_random_ping_next()
+            || self.has_deferred_work()
+            || self.table.needs_peer_checks(now, config.node_timeout)
+            || (self.table.counts().unlinked > 0 && self.may_dial(config, now))
+            || (self.is_meet_scan_due(now) && !self.peers_to_meet_again(config, now).is_empty())
+            || (!self.state_ok && !self.stays_down(config, now));
+        if !has_work {
+            self.count_cron_run();
+            self.refresh_earliest_pong(config, now);
         }
+        !has_work
+    }
+
+    #[inline(always)]
+    fn is_random_ping_next(&self) -> bool {
+        (self.cron_iteration + 1).is_multiple_of(RANDOM_PING_INTERVAL_TICKS)
+    }
+
+    /// Leaves the search for missing inbound links to a later run while every peer is healthy and has
+    /// replied. The time of that search decides whether a healed peer gets a MEET, so snapshots depend on it.
+    #[inline(never)]
+    pub(crate) fn postpone_meet_scan_if_idle(&mut self, config: &Config, now: Millis) {
+        let is_idle = self.state_ok
+            && !self.has_deferred_work()
+            && !self.is_random_ping_next()
+            && self.table.counts() == PeerCounts::default()
+            && self.table.all_replied_since(pong_cutoff(config, now));
+        if is_idle {
+            self.inbound_links.postpone_scan(now);
+        }
+    }
+
+    /// Keeps the bound current that [`postpone_meet_scan_if_idle`](Bus::postpone_meet_scan_if_idle) reads.
+    #[inline(always)]
+    fn refresh_earliest_pong(&mut self, config: &Config, now: Millis) {
+        if later::repeats_meet(self) {
+            self.table.refresh_earliest_pong(pong_cutoff(config, now));
+        }
+    }
+
+    /// Returns false if every peer without a link has to wait for its next attempt.
+    #[inline(never)]
+    fn may_dial(&self, config: &Config, now: Millis) -> bool {
+        let mut throttle = later::ReconnectThrottle::of(self, config, now);
+        if !throttle.is_active() || self.table.parked_count() > 0 {
+            return true;
+        }
+        let mut unlinked = self.table.order().iter().filter(|&&peer| self.table.needs_link(peer));
+        unlinked.any(|&peer| {
+            throttle.admits(self.table.link_ctime(peer), self.inbound_links.has_link(peer))
+        })
     }
 
     /// Has the effect of `connect_missing`, but dials parked peers in bulk (§7.2).
@@ -43,7 +96,7 @@ impl Bus {
 
     #[inline(never)]
     fn redial_parked_peers(&mut self, ctx: &mut BusCtx<'_>) {
-        let mut throttle = later::ReconnectThrottle::of(self, ctx);
+        let mut throttle = later::ReconnectThrottle::of(self, ctx.config, ctx.now.millis());
         let attempts = self.table.redial_parked(ctx.now.millis(), |peer, last_attempt| {
             throttle.admits(last_attempt, self.inbound_links.has_link(peer))
         });
@@ -55,18 +108,30 @@ impl Bus {
 
     /// Has the effect of calling `check_peer` for each peer in table order, but skips healthy peers
     /// that have a recent pong. Returns true if any peer was newly flagged as PFAIL (§7.4).
+    #[inline]
     pub(super) fn check_peers(&mut self, ctx: &mut BusCtx<'_>) -> bool {
         #[cfg(test)]
         if self.naive {
             return tests::check_peers_naively(self, ctx);
         }
 
+        let is_due = self.table.needs_peer_checks(ctx.now.millis(), ctx.config.node_timeout);
+        if is_due || self.manual_failover.in_progress() {
+            return self.check_silent_peers(ctx);
+        }
+        self.refresh_earliest_pong(ctx.config, ctx.now.millis());
+        false
+    }
+
+    #[inline(never)]
+    fn check_silent_peers(&mut self, ctx: &mut BusCtx<'_>) -> bool {
         let now = ctx.now.millis();
-        let pong_cutoff = now - Bus::ping_interval(ctx.config);
+        let timeout = ctx.config.node_timeout;
+        let pong_cutoff = pong_cutoff(ctx.config, now);
 
         // The list is borrowed from the outbox, so that the cron does not allocate.
         let mut due_peers = std::mem::take(&mut ctx.out.cron_scratch);
-        self.table.collect_silent_peers(pong_cutoff, now - ctx.config.node_timeout, &mut due_peers);
+        self.table.collect_silent_peers(pong_cutoff, now - timeout, &mut due_peers);
         if let Some(replica) = self.manual_failover_replica() {
             self.table.insert_in_order(&mut due_peers, replica);
         }
@@ -75,15 +140,42 @@ impl Bus {
             self.prefetch_first_ping(&due_peers);
         }
 
+        self.table.reset_silence(now, timeout);
         let mut new_pfail = false;
         for &peer in &due_peers {
             new_pfail |= self.check_peer(ctx, peer, now);
             self.table.note_checked(peer);
+            self.table.note_silence(self.silence_start(peer, timeout));
         }
 
         ctx.out.cron_scratch = due_peers;
         self.table.refresh_earliest_pong(pong_cutoff);
+        self.table.note_silence_of_others(pong_cutoff);
         new_pfail
+    }
+
+    /// Returns a time such that `check_peer` does nothing until half a node timeout later.
+    #[inline(always)]
+    fn silence_start(&self, peer: PeerIx, timeout: Millis) -> Millis {
+        const NO_CHECK: Millis = Millis(i64::MAX);
+
+        let table = &self.table;
+        let flags = table.flags(peer);
+        if flags.any(Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE) {
+            return NO_CHECK;
+        }
+        let has_link = table.link(peer).is_some();
+        let ping_sent = table.ping_sent(peer);
+        if ping_sent.is_never() {
+            return if has_link { table.pong_received(peer) } else { NO_CHECK };
+        }
+
+        let second_half = timeout - timeout.half();
+        let last_contact = ping_sent.max(table.peer(peer).data_received);
+        let stuck = last_contact.min(ping_sent + second_half);
+        let close =
+            if has_link { stuck.max(table.link_ctime(peer) + second_half) } else { NO_CHECK };
+        if flags.is_failing() { close } else { close.min(last_contact + second_half) }
     }
 
     /// Prefetches for the first healthy peer in `due_peers`, which is about to be pinged.
@@ -95,37 +187,26 @@ impl Bus {
         }
     }
 
-    /// Returns how long to wait after a peer's last pong before pinging it again (§7.4.3).
-    pub(crate) fn ping_interval(config: &Config) -> Millis {
-        config.node_timeout.half() + Millis(1)
-    }
-
-    /// Returns true if the next cron run pings a random peer (§7.3).
-    #[inline]
-    pub(crate) fn is_random_ping_next(&self) -> bool {
-        (self.cron_iteration + 1).is_multiple_of(RANDOM_PING_INTERVAL_TICKS)
-    }
-
-    /// Increments the iteration counter for a cron run that had no work to do.
-    #[inline]
-    pub(crate) fn skip_cron(&mut self) {
-        self.cron_iteration += 1;
-    }
-
     /// Returns true if this replica has no reason to start an election or to migrate.
-    pub(crate) fn is_idle_replica(&mut self, config: &Config) -> bool {
+    fn is_idle_replica(&mut self, config: &Config) -> bool {
         self.master_to_replace(config).is_none() && !self.is_migration_candidate(config)
     }
+}
+
+/// Returns the latest time of a pong after which another ping is due (§7.4.3).
+#[inline(always)]
+fn pong_cutoff(config: &Config, now: Millis) -> Millis {
+    now - config.node_timeout.half() - Millis(1)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::lab::Lab;
-    use crate::wire::flags::Flags;
     use crate::wire::packet::MessageType;
     use proptest::prelude::*;
     use proptest::test_runner::TestRunner;
+    use sim_core::{Rule, Version};
 
     /// A literal implementation of §7.4 that scans every peer on every run.
     pub(super) fn check_peers_naively(bus: &mut Bus, ctx: &mut BusCtx<'_>) -> bool {
@@ -139,11 +220,13 @@ mod tests {
             }
             let ping_delay = now - ping_sent;
             let data_delay = now - bus.table.peer(ix).data_received;
+            let gives_up_ping =
+                bus.rules.version.has(Rule::ReconnectOnPingTimeout) && ping_delay > timeout;
             if bus.table.link(ix).is_some()
                 && now - bus.table.link_ctime(ix) > timeout
                 && ping_sent.0 != 0
                 && ping_delay > timeout.half()
-                && data_delay > timeout.half()
+                && (data_delay > timeout.half() || gives_up_ping)
             {
                 bus.close_link(ctx, ix);
             }
@@ -176,8 +259,14 @@ mod tests {
     }
 
     /// Runs a small cluster through `faults` and returns a trace of all packets and log lines.
-    fn trace(naive: bool, timeout: i64, faults: &[(usize, u8, u64)]) -> Vec<String> {
+    fn trace(
+        naive: bool,
+        version: Version,
+        timeout: i64,
+        faults: &[(usize, u8, u64)],
+    ) -> Vec<String> {
         let mut lab = Lab::formed(4, 1, timeout);
+        lab.set_version(version);
         lab.record_debug_lines();
         for node in 0..5 {
             lab.node(node).bus.naive = naive;
@@ -207,6 +296,9 @@ mod tests {
                         lab.ask(node, &format!("INCR {key}"));
                     }
                 }
+                8 if lab.nodes[node].is_some() => {
+                    lab.ask(node, "CONFIG SET appendonly yes");
+                }
                 _ => {}
             }
             lab.run(then);
@@ -222,19 +314,44 @@ mod tests {
     }
 
     fn compare_peer_scans(cases: u32) {
+        let versions = vec![
+            Version::default(),
+            Version::default().with(Rule::ReconnectOnPingTimeout),
+            // Only the fast path postpones the search for missing inbound links.
+            Version::named("valkey-9.1").unwrap().without(Rule::RetryMeet),
+        ];
         let inputs = (
+            prop::sample::select(versions),
             prop::sample::select(vec![300_i64, 1_000, 2_001, 5_000]),
-            prop::collection::vec((0..5_usize, 0..8_u8, 100..6_000_u64), 1..6),
+            prop::collection::vec((0..5_usize, 0..9_u8, 100..6_000_u64), 1..6),
         );
         let config =
             ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() };
-        let outcome = TestRunner::new(config).run(&inputs, |(timeout, faults)| {
-            let lazy = trace(false, timeout, &faults);
+        let outcome = TestRunner::new(config).run(&inputs, |(version, timeout, faults)| {
+            let lazy = trace(false, version, timeout, &faults);
             prop_assert!(!lazy.is_empty());
-            prop_assert_eq!(lazy, trace(true, timeout, &faults));
+            prop_assert_eq!(lazy, trace(true, version, timeout, &faults));
             Ok(())
         });
         outcome.unwrap();
+    }
+
+    #[test]
+    fn most_cron_runs_are_skipped_during_an_outage_and_with_an_append_only_file() {
+        let mut lab = Lab::formed(3, 0, 5_000);
+        lab.run(3_000);
+        lab.ask(0, "CONFIG SET appendonly yes");
+        lab.isolate(0);
+        lab.run(10_000);
+        assert!(!lab.node(0).bus.state_ok);
+
+        let mut skipped = 0;
+        for _ in 0..100 {
+            lab.run(100);
+            let mut copy = lab.nodes[0].clone().unwrap();
+            skipped += u32::from(copy.try_skip_cron(lab.now.millis() + Millis(100)));
+        }
+        assert!((60..=80).contains(&skipped), "{skipped}");
     }
 
     #[test]

@@ -36,16 +36,25 @@ const RANDOM_PING_SAMPLES: u32 = 5;
 impl Bus {
     /// Runs `clusterCron` once (§7).
     pub(crate) fn cluster_cron(&mut self, ctx: &mut BusCtx<'_>) {
-        self.cron_iteration += 1;
         self.sync_announced_ip(ctx);
         later::sync_announced_names(self, ctx.config);
         self.sync_nofailover(ctx.config);
+        self.cron_with_same_config(ctx);
+    }
 
-        self.pfail_nodes = self.table.counts().pfail;
+    /// Runs the part of `clusterCron` that follows the changes to the configuration (§7.2-§7.8).
+    pub(crate) fn cron_with_same_config(&mut self, ctx: &mut BusCtx<'_>) {
+        self.count_cron_run();
         self.expire_handshakes(ctx);
 
         let new_pfail = self.probe_peers(ctx);
         self.end_cluster_cron(ctx, new_pfail);
+    }
+
+    #[inline]
+    fn count_cron_run(&mut self) {
+        self.cron_iteration += 1;
+        self.pfail_nodes = self.table.counts().pfail;
     }
 
     /// Opens missing links, sends the pings that are due and checks for timeouts (§7.2-§7.4).
@@ -53,7 +62,7 @@ impl Bus {
     #[inline]
     fn probe_peers(&mut self, ctx: &mut BusCtx<'_>) -> bool {
         // Resend MEETs first, because an attempt to connect to a dead peer would look like a link.
-        if later::repeats_meet(self) {
+        if self.is_meet_scan_due(ctx.now.millis()) {
             self.resend_meets(ctx);
         }
         self.connect_peers(ctx);
@@ -211,7 +220,7 @@ mod tests {
             let (peer, now) = (lab.peer(0, 1), lab.now.millis());
             let table = &mut lab.node(0).bus.table;
             table.set_ping_sent(peer, now - Millis(1_500));
-            table.peer_mut(peer).data_received = now;
+            table.set_data_received(peer, now);
             lab.on_bus(0, |bus, ctx| bus.check_peers(ctx));
             assert_eq!(lab.node(0).bus.table.link(peer).is_some(), is_open);
         }

@@ -12,7 +12,6 @@ use crate::clients::command::{
 };
 use crate::clients::redirect;
 use crate::effect::{Ctx, LinkId};
-use sim_core::resp3::Reply;
 use sim_store::commands::blocking::StreamReadRequest;
 use sim_store::commands::{list_pop, sorted_set, stream};
 use sim_store::keys::{Keyspace, Value};
@@ -106,7 +105,7 @@ fn recheck_command(
 
     acl::check(node, client, spec, &args, ctx)?;
     redirect::check(node, client, flags, spec, &args, ctx)
-        .map_err(|redirect| CommandError::with_code(redirect.text(node, ctx)))?;
+        .map_err(|redirect| redirect.error(node, ctx))?;
     if spec.flags.any(CommandFlags::READONLY) {
         tracking::note_reads(node, client, spec, &args);
     }
@@ -198,8 +197,8 @@ pub(crate) fn redirect_blocked_clients(node: &mut Node, ctx: &mut Ctx<'_>, clien
         let Some(key) = block.keys().first() else { continue };
         let reads = state.readonly && matches!(block, Block::Stream(_));
         if let Some(redirect) = redirect::redirect_for_blocked_client(node, key, reads) {
-            let text = redirect.text(node, ctx);
-            end_wait(node, client, Reply::Error(text), ctx);
+            let error = redirect.error(node, ctx);
+            end_wait(node, client, error.into(), ctx);
         }
     }
 }

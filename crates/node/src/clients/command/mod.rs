@@ -301,7 +301,7 @@ fn check(
         match redirect::check(node, client, flags, spec, args, ctx) {
             Ok(key_slot) => slot = key_slot,
             Err(redirect) => {
-                let error = CommandError::with_code(redirect.text(node, ctx));
+                let error = redirect.error(node, ctx);
                 return Err(transaction::abort_on_redirect(node, client, spec, error));
             }
         }
@@ -314,7 +314,7 @@ fn check(
     };
     match refusal.into_error(node, spec, args) {
         Some(error) => Err(reject(node, client, Some(spec), error)),
-        None => Err(CommandOutcome::Blocked(Block::Paused(Arc::clone(args)))),
+        None => Err(CommandOutcome::blocked(Block::Paused(Arc::clone(args)))),
     }
 }
 

@@ -28,7 +28,7 @@ pub(crate) enum CommandOutcome {
     /// A final reply, after which the connection is closed.
     ReplyAndClose(Reply),
     /// The client is blocked.
-    Blocked(Block),
+    Blocked(Box<Block>),
     /// The whole server is blocked on a synchronous MIGRATE call.
     Migrating(Box<PendingMigrate>),
 }
@@ -40,8 +40,14 @@ impl From<BlockingOutcome> for CommandOutcome {
     fn from(attempt: BlockingOutcome) -> CommandOutcome {
         match attempt {
             BlockingOutcome::Done(reply) => CommandOutcome::Reply(reply),
-            BlockingOutcome::Blocked(wait) => CommandOutcome::Blocked(wait.into()),
+            BlockingOutcome::Blocked(wait) => CommandOutcome::blocked(wait.into()),
         }
+    }
+}
+
+impl CommandOutcome {
+    pub(super) fn blocked(block: Block) -> CommandOutcome {
+        CommandOutcome::Blocked(Box::new(block))
     }
 }
 
@@ -76,7 +82,7 @@ pub(super) fn deliver_outcome(
             node.clients.remove(client);
             ctx.out.effects.push(Effect::CloseClient(client));
         }
-        CommandOutcome::Blocked(block) => node.clients.block(client, block),
+        CommandOutcome::Blocked(block) => node.clients.block(client, *block),
         CommandOutcome::Migrating(pending) => node.clients.pending_migrate = Some(pending),
     }
 }

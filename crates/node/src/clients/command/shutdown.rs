@@ -47,7 +47,7 @@ pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
     }
     match call.node.prepare_for_shutdown(call.ctx, flags) {
         ShutdownState::Done => Ok(CommandOutcome::Replies(Vec::new())),
-        ShutdownState::Waiting => Ok(CommandOutcome::Blocked(Block::Shutdown)),
+        ShutdownState::Waiting => Ok(CommandOutcome::blocked(Block::Shutdown)),
         ShutdownState::Failed => Err(CommandError::from_static(SHUTDOWN_ERROR)),
     }
 }

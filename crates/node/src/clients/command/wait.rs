@@ -179,7 +179,7 @@ pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
         return Ok(CommandOutcome::Reply(Reply::Int(acknowledged)));
     }
     call.node.replication.acks_wanted = true;
-    Ok(CommandOutcome::Blocked(Block::Wait { deadline, offset, replicas }))
+    Ok(CommandOutcome::blocked(Block::Wait { deadline, offset, replicas }))
 }
 
 /// Implements `CLIENT PAUSE timeout [WRITE|ALL]`.

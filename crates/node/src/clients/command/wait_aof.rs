@@ -44,7 +44,7 @@ pub(super) fn wait_aof(call: &mut CommandCall<'_, '_>) -> ControlResult {
         call.ctx.out.known_differences.note(KnownDifference::EarlyWaitAof);
     }
     call.node.replication.acks_wanted = true;
-    Ok(CommandOutcome::Blocked(Block::WaitAof(awaited, needs_local_fsync)))
+    Ok(CommandOutcome::blocked(Block::WaitAof(awaited, needs_local_fsync)))
 }
 
 impl Node {

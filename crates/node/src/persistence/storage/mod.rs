@@ -417,10 +417,12 @@ impl Node {
     /// [save point](Node::next_save).
     pub(crate) fn is_storage_idle(&self) -> bool {
         let storage = &self.server.storage;
-        !self.config.appendonly
-            && storage.child.is_none()
-            && !storage.rewrite_scheduled
-            && !storage.save_scheduled
+        let awaits_cron = match &storage.child {
+            Some(child) => !child.is_running(),
+            None => storage.rewrite_scheduled || storage.save_scheduled,
+        };
+        !awaits_cron
+            && !self.has_abandoned_aof()
             && self.keys.expiring_count() == 0
             && !self.keys.has_field_deadlines()
             && !self.keys.uses_databases()
@@ -431,7 +433,8 @@ impl Node {
     /// Returns the time at which the next save point triggers, assuming no further changes.
     pub(crate) fn next_save(&self) -> Millis {
         let storage = &self.server.storage;
-        let reached = self.config.save.iter().filter(|point| storage.dirty >= point.changes);
+        let points = if storage.child.is_none() { &self.config.save[..] } else { &[] };
+        let reached = points.iter().filter(|point| storage.dirty >= point.changes);
         let seconds = reached
             .map(|point| storage.last_save.saturating_add(point.seconds).saturating_add(1))
             .min();

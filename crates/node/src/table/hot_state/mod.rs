@@ -317,6 +317,12 @@ impl HotState {
         second < self.earliest_pong
     }
 
+    /// Returns a lower bound on the pong times of the fast-path peers, in seconds.
+    #[inline]
+    pub(super) fn earliest_pong(&self) -> u32 {
+        self.earliest_pong
+    }
+
     /// Recomputes the oldest pong time among the fast-path peers. The result remains a valid lower
     /// bound afterwards, because pong times only increase.
     pub(super) fn recompute_earliest(&mut self) {

@@ -1,7 +1,8 @@
 //! Later changes to handshakes, links and `nodes.conf` (§3, §12).
 
 use super::{is_valkey_before, tracks_shards};
-use crate::bus::{Bus, BusCtx};
+use crate::bus::Bus;
+use crate::config::Config;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
 use crate::wire::capabilities::Capabilities;
@@ -57,19 +58,25 @@ pub(crate) struct ReconnectThrottle {
 
 impl ReconnectThrottle {
     #[inline]
-    pub(crate) fn of(bus: &Bus, ctx: &BusCtx<'_>) -> ReconnectThrottle {
+    pub(crate) fn of(bus: &Bus, config: &Config, now: Millis) -> ReconnectThrottle {
         const CRON_PERIOD: Millis = Millis(100);
 
         if !throttles_reconnections(bus) {
             return ReconnectThrottle { budget: 0, latest_attempt: None };
         }
-        let half_timeout = ctx.config.node_timeout.half();
+        let half_timeout = config.node_timeout.half();
         let peers_per_run = (bus.table.len() as i64 * CRON_PERIOD.0).checked_div(half_timeout.0);
         let interval = Millis(half_timeout.0 / RETRIES_PER_HALF_TIMEOUT);
         ReconnectThrottle {
             budget: peers_per_run.unwrap_or(0) * RETRIES_PER_HALF_TIMEOUT,
-            latest_attempt: Some(ctx.now.millis() - interval),
+            latest_attempt: Some(now - interval),
         }
+    }
+
+    /// Returns true if the next peer can be made to wait.
+    #[inline]
+    pub(crate) fn is_active(&self) -> bool {
+        self.budget == 0 && self.latest_attempt.is_some()
     }
 
     /// Returns true if the next peer may be dialled, and counts that attempt.

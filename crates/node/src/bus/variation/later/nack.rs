@@ -77,7 +77,7 @@ fn has_failed(bus: &Bus, voter: PeerIx) -> bool {
 /// Abandons the election if the masters that have not denied their vote or failed are no quorum.
 /// Failed masters alone are no reason, because a new election would have the same ones.
 pub(crate) fn abandon_unwinnable_election(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
-    if bus.election.nacks.is_empty() || !bus.election.is_running() {
+    if !may_abandon_election(bus) {
         return;
     }
 
@@ -100,4 +100,8 @@ pub(crate) fn abandon_unwinnable_election(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
     bus.log(ctx, BusLine::ElectionUnwinnable { epoch, needed, votes, nacks, dead });
     bus.election.auth_time = Millis::NEVER;
     bus.todo.add(Todo::FAILOVER);
+}
+
+pub(crate) fn may_abandon_election(bus: &Bus) -> bool {
+    !bus.election.nacks.is_empty() && bus.election.is_running()
 }

@@ -64,13 +64,13 @@ fn address(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
     let preferred = EndpointKind::preferred(&call.node.config);
     let name = match preferred {
         EndpointKind::Unknown => Reply::Nil,
-        kind => Reply::bulk(kind.name(call.node, call.ctx, node)),
+        kind => Reply::Bulk(kind.name(call.node, call.ctx, node).into_bytes()),
     };
-    let mut fields = vec![name, Reply::Int(endpoint.port.into()), Reply::bulk(id(call, node))];
+    let (port, id) = (Reply::Int(endpoint.port.into()), Reply::Bulk(id(call, node).into_bytes()));
     if SLOTS_HAVE_METADATA.is_in(call.release()) {
-        fields.push(metadata(call, node, preferred));
+        return Reply::Array(vec![name, port, id, metadata(call, node, preferred)]);
     }
-    Reply::Array(fields)
+    Reply::Array(vec![name, port, id])
 }
 
 /// Returns a node's endpoints other than the preferred one, and its availability zone.

@@ -69,7 +69,7 @@ pub(in crate::clients::command) fn replicate_setslot_first(
 
     let replicas = eligible_replicas(call) as i64;
     let awaited = AwaitedAcks { deadline, offset, replicas };
-    Some(CommandOutcome::Blocked(Block::SetSlot(awaited, command.into())))
+    Some(CommandOutcome::blocked(Block::SetSlot(awaited, command.into())))
 }
 
 /// Counts the online replicas that can execute SETSLOT.

@@ -54,7 +54,7 @@ pub(super) fn begin(
         has_written,
         kill_reply,
     }));
-    CommandOutcome::Blocked(Block::Script)
+    CommandOutcome::blocked(Block::Script)
 }
 
 fn log_slow_script(call: &mut CommandCall<'_, '_>, request: &ScriptRequest, limit: i64) {
