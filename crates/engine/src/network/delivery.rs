@@ -65,7 +65,7 @@ impl SendContext {
 
         let mut delay = one_way_delay(self.path, latency_bounds, self.latency, self.now);
         if self.path.loss_per_mille != 0 {
-            delay = delay + self.loss_delay();
+            delay = delay + loss_delay(self.path, self.latency, self.retransmit_schedule, self.now);
         }
 
         if self.receiver == PeerSocket::StateLost {
@@ -81,20 +81,20 @@ impl SendContext {
         self.unanswered_since
             .is_some_and(|since| self.now >= self.retransmit_schedule.stalls_at(since))
     }
+}
 
-    /// Returns the extra delay caused by retransmitting lost segments.
-    fn loss_delay(self) -> Span {
-        let mut rng = self.latency.stream_at(self.now);
-        let mut retransmissions = self.retransmit_schedule.times(self.now);
-
-        let mut delay = Span::ZERO;
-        while delay < RTO_MAX && is_lost(self.path, &mut rng) {
-            if let Some(resent_at) = retransmissions.next() {
-                delay = resent_at.elapsed_since(self.now);
-            }
+/// Returns the extra delay caused by retransmitting lost segments.
+#[cold]
+fn loss_delay(path: Path, latency: SmoothNoise, schedule: RetransmitSchedule, now: Time) -> Span {
+    let mut rng = latency.stream_at(now);
+    let mut retransmissions = schedule.times(now);
+    let mut delay = Span::ZERO;
+    while delay < RTO_MAX && is_lost(path, &mut rng) {
+        if let Some(resent_at) = retransmissions.next() {
+            delay = resent_at.elapsed_since(now);
         }
-        delay
     }
+    delay
 }
 
 /// Returns the one-way delay of a segment, excluding retransmissions.

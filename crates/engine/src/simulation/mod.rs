@@ -249,7 +249,9 @@ impl Simulation {
             }
         }
 
-        self.cli.advance(&mut self.world);
+        if self.cli.any_running() {
+            self.cli.advance(&mut self.world);
+        }
         self.workloads.advance(&mut self.world);
         self.actions.handle_exits(&mut self.world);
     }

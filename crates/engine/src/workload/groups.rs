@@ -1,6 +1,7 @@
 //! The collection of workloads in a simulation.
 
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::workload::WorkloadDriver;
@@ -15,7 +16,7 @@ pub struct ClientGroups {
     changes: SharedChangeLog,
     tracks_replicas: Cell<bool>,
     /// Connection events that have not been delivered to their clients yet.
-    unread: Vec<(WorkloadClient, ClientNotification)>,
+    unread: VecDeque<(WorkloadClient, ClientNotification)>,
 }
 
 impl ClientGroups {
@@ -84,7 +85,7 @@ impl ClientGroups {
     /// Queues a connection event for delivery on the next [`ClientGroups::advance`].
     #[inline]
     pub(crate) fn deliver(&mut self, client: WorkloadClient, notification: ClientNotification) {
-        self.unread.push((client, notification));
+        self.unread.push_back((client, notification));
     }
 
     /// Processes data changes, connection events and expired timers, in that order.
@@ -93,7 +94,7 @@ impl ClientGroups {
         if !self.changes.borrow().0.is_empty() {
             self.process_changes(world);
         }
-        for (client, notification) in self.unread.drain(..) {
+        while let Some((client, notification)) = self.unread.pop_front() {
             // A cloned world inherits the original's connections but not its workloads.
             if let Some(workload) = self.workloads.get_mut(client.workload as usize) {
                 workload.deliver(world, client, notification);

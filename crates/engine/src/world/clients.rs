@@ -296,13 +296,15 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
+    #[inline(never)]
     pub(crate) fn run_until_notification(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let before = self.notice_count;
-        while self.step_or_advance(limit)? {
+        while self.step_until(limit)? {
             if !self.clients.notifications.is_empty() || self.notice_count != before {
                 return Ok(true);
             }
         }
+        self.advance_clock(limit);
         Ok(false)
     }
 

@@ -242,7 +242,7 @@ impl<P: Program> World<P> {
 
     /// Returns true if no fault is active. The state of the processes is not considered.
     #[must_use]
-    pub(crate) fn has_no_active_faults(&self) -> bool {
+    pub fn has_no_active_faults(&self) -> bool {
         self.network.is_healthy(self.now) && self.has_only_network_faults()
     }
 

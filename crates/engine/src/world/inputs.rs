@@ -24,9 +24,9 @@ fn is_fail(input: &ProcessInput) -> bool {
 }
 
 impl<P: Program> World<P> {
-    /// Delivers a message that has arrived on an open link. Most are bus packets that the process
-    /// can read immediately.
-    #[inline]
+    /// Delivers a message that has arrived on an open link. The process can read most of them
+    /// immediately.
+    #[inline(always)]
     pub(super) fn deliver_message(&mut self, node: NodeNo, link: LinkId, message: Message) {
         let running = self.machines[node.index()].running.as_ref();
         let is_ready = running.is_some_and(|running| !running.is_blocked());
@@ -34,6 +34,8 @@ impl<P: Program> World<P> {
             Message::Packet(packet) if is_ready && packet.kind != MessageType::Fail => {
                 self.read_packet(node, link, packet);
             }
+            Message::Request(args) if is_ready => self.read_command(node, link, args),
+            Message::Replication(message) if is_ready => self.read_replication(node, link, message),
             message => self.deliver_input(node, ProcessInput::Message(link, message)),
         }
     }
@@ -274,7 +276,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    #[inline(always)]
+    #[inline(never)]
     fn read_replication(&mut self, node: NodeNo, link: LinkId, message: Box<ReplMessage>) {
         self.fingerprint.mix_event(EventTag::Replication, link.0);
         self.fingerprint.mix(message.wire_bytes());
@@ -286,7 +288,7 @@ impl<P: Program> World<P> {
         self.enforce_memory_budget();
     }
 
-    #[inline(always)]
+    #[inline(never)]
     fn read_command(&mut self, node: NodeNo, link: LinkId, args: Arc<Args>) {
         self.fingerprint.mix_event(EventTag::Request, link.0);
         for word in args.iter() {
@@ -331,7 +333,7 @@ impl<P: Program> World<P> {
     }
 
     /// Runs a cron tick, or marks it as overdue if the process is blocked.
-    #[inline]
+    #[inline(always)]
     pub(super) fn on_tick_due(&mut self, tick: NextTick) {
         let Some(running) = &mut self.machines[tick.node.index()].running else { return };
         if running.incarnation != tick.incarnation {

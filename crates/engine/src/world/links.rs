@@ -140,7 +140,7 @@ impl<P: Program> World<P> {
     }
 
     /// Handles a message arriving at one end of a connection.
-    #[inline]
+    #[inline(always)]
     pub(super) fn on_arrival(&mut self, link: LinkId, message: Message) {
         // The message may carry the ACK that Nagle's algorithm is waiting for.
         if link.is_initiator() && self.network.connection(link).can_flush(self.loop_iteration()) {
@@ -177,6 +177,7 @@ impl<P: Program> World<P> {
     }
 
     /// Sends a message caused by the event `by`.
+    #[inline(never)]
     fn transmit_with_cause(&mut self, by: EventId, from: LinkId, message: Message) {
         match self.network.send(self.loop_iteration(), by, from, message) {
             SendOutcome::Arrives(at, message) => {
@@ -335,7 +336,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn release_if_finished(&mut self, link: LinkId) {
         let connection = self.network.connection_mut(link);
         if connection.is_finished() && !connection.retired {

@@ -454,7 +454,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
-    #[inline]
+    #[inline(always)]
     pub fn step_until(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         // Cron ticks and refusals have queues of their own, so take the earliest of the heads.
         let next_event = self.queue.peek();
@@ -491,14 +491,22 @@ impl<P: Program> World<P> {
     }
 
     /// Like `step_until`, but advances the clock to `limit` if no event is due.
-    #[inline]
+    #[inline(never)]
     pub(crate) fn step_or_advance(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let had_event = self.step_until(limit)?;
-        if !had_event && limit >= self.now {
-            self.now = limit;
-            self.last_run_id = self.last_id;
+        if !had_event {
+            self.advance_clock(limit);
         }
         Ok(had_event)
+    }
+
+    /// Moves the clock forward to `time`, by which no event is due.
+    #[inline]
+    fn advance_clock(&mut self, time: Time) {
+        if time >= self.now {
+            self.now = time;
+            self.last_run_id = self.last_id;
+        }
     }
 
     /// Processes every event up to `time` and advances the clock to it.
@@ -506,11 +514,11 @@ impl<P: Program> World<P> {
     /// # Errors
     /// Returns an error if the event budget is exhausted.
     pub fn run_until(&mut self, time: Time) -> Result<(), BudgetSpent> {
-        while self.step_or_advance(time)? {}
+        while self.run_until_notification(time)? {}
         Ok(())
     }
 
-    #[inline]
+    #[inline(always)]
     fn begin_event(&mut self, key: EventKey, cause: EventId) {
         assert!(key.at >= self.now, "virtual time must not go backwards");
         debug_assert!(cause.0 < key.id.0, "a cause must precede its effects");
@@ -563,6 +571,7 @@ impl<P: Program> World<P> {
         self.queue.push(EventKey { at, id }, ScheduledEvent { cause, kind: event });
     }
 
+    #[inline(always)]
     fn dispatch(&mut self, event: WorldEvent) {
         match event {
             WorldEvent::Link(link, event) => {
@@ -582,7 +591,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn dispatch_link_event(&mut self, link: LinkId, event: LinkEvent) {
         match event {
             LinkEvent::Syn => self.on_syn(link),
@@ -597,7 +606,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn drop_reference(&mut self, link: LinkId) {
         self.network.connection_mut(link).references -= 1;
         self.release_if_finished(link);

@@ -151,7 +151,7 @@ impl<T> Queue<T> {
     }
 
     /// Removes and returns the earliest item.
-    #[inline]
+    #[inline(always)]
     pub fn pop(&mut self) -> Option<(EventKey, T)> {
         if self.imminent.is_empty() {
             self.refill();

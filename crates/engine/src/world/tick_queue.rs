@@ -2,63 +2,71 @@
 //!
 //! Most events in an idle cluster are cron ticks, and they are very regular: a process that has
 //! just ticked is not due again until nearly every other process has ticked. A new tick therefore
-//! belongs near the back of a sorted ring buffer, and inserting it only moves the few entries
+//! belongs near the back of a sorted list, and inserting it only moves the few entries
 //! within the jitter window.
 //!
 //! Entries use the same keys as the main queue, so events from both queues can be merged into a
 //! single total order.
 
-use std::collections::VecDeque;
-
 use crate::world::queue::EventKey;
 
-/// A sorted ring buffer for periodic events.
+/// A sorted list of periodic events. Its front moves through the vector, which is cheaper than a ring.
 #[derive(Debug, Clone)]
 pub struct TickQueue<T> {
-    ring: VecDeque<(EventKey, T)>,
-    /// The key of the first item, cached because it is read on every step.
-    earliest: EventKey,
+    items: Vec<(EventKey, T)>,
+    /// The number of items that have been removed from the front.
+    first: usize,
 }
 
 impl<T> Default for TickQueue<T> {
     fn default() -> TickQueue<T> {
-        TickQueue { ring: VecDeque::new(), earliest: EventKey::NEVER }
+        TickQueue { items: Vec::new(), first: 0 }
     }
 }
 
-impl<T> TickQueue<T> {
+impl<T: Copy> TickQueue<T> {
     /// Inserts an item. This takes constant time if the item belongs near the back.
     #[inline(always)]
     pub fn push(&mut self, key: EventKey, item: T) {
-        let is_in_order = self.ring.back().is_some_and(|(last, _)| last.at < key.at);
-        self.ring.push_back((key, item));
+        if self.items.len() == self.items.capacity() {
+            self.make_room();
+        }
+        let is_in_order = self.items.last().is_some_and(|(last, _)| last.at < key.at);
+        self.items.push((key, item));
         if !is_in_order {
-            self.earliest = self.earliest.min(key);
             self.move_last_into_place();
         }
     }
 
+    #[cold]
+    fn make_room(&mut self) {
+        const SPARE_MIN: usize = 64;
+
+        self.items.drain(..std::mem::take(&mut self.first));
+        self.items.reserve(self.items.len().max(SPARE_MIN));
+    }
+
     fn move_last_into_place(&mut self) {
-        let mut index = self.ring.len() - 1;
-        while index > 0 && self.ring[index - 1].0 > self.ring[index].0 {
-            self.ring.swap(index - 1, index);
+        let mut index = self.items.len() - 1;
+        while index > self.first && self.items[index - 1].0 > self.items[index].0 {
+            self.items.swap(index - 1, index);
             index -= 1;
         }
     }
 
     /// Removes and returns the earliest item.
-    #[inline]
+    #[inline(always)]
     pub fn pop(&mut self) -> Option<(EventKey, T)> {
-        let first = self.ring.pop_front();
-        self.earliest = self.ring.front().map_or(EventKey::NEVER, |(key, _)| *key);
-        first
+        let first = *self.items.get(self.first)?;
+        self.first += 1;
+        Some(first)
     }
 
-    /// Returns the earliest key, or [`EventKey::NEVER`] if the lane is empty.
+    /// Returns the earliest key, or [`EventKey::NEVER`] if the queue is empty.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub(crate) fn peek(&self) -> EventKey {
-        self.earliest
+        self.items.get(self.first).map_or(EventKey::NEVER, |(key, _)| *key)
     }
 }
 

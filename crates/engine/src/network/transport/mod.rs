@@ -204,7 +204,7 @@ impl Network {
     }
 
     /// Sends a message from one end of a connection. `sent_by` is the event that caused the send.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn send(
         &mut self,
         iteration: LoopIteration,
