@@ -1,14 +1,14 @@
 //! Decides when a run may start to park dead peers without changing its output.
 //!
 //! Parking changes the IDs of later links. These decide the source ports of clients, and the order in
-//! which a later fault affects connections. It therefore begins only after the last fault or operation.
+//! which a later fault affects connections. It therefore begins only after the last such step.
 
 use crate::options::{LiveLogs, Options};
 use crate::simulator::{Runner, shows_log_file};
 use sim_scenario::condition::{Condition, PeerStatus};
 use sim_scenario::plan::recording::is_recorded_session;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::Step;
+use sim_scenario::step::{ProcessAction, Step};
 
 /// The commands whose replies can have the address of a client.
 const COMMANDS_WITH_ADDRESSES: [&str; 4] = ["acl", "client", "monitor", "slowlog"];
@@ -61,11 +61,16 @@ fn permit_for(plan: &Plan, options: &Options) -> ParkingPermit {
         return ParkingPermit::Never;
     }
     let depends_on_link_ids = |PlannedStep { step, .. }: &PlannedStep| {
-        step.kind().changes_cluster() || may_print_source_port(step)
+        may_affect_connections(step) || may_print_source_port(step)
     };
     ParkingPermit::FromStep(
         plan.steps.iter().rposition(depends_on_link_ids).map_or(0, |last| last + 1),
     )
+}
+
+/// A server that starts has no connections yet.
+fn may_affect_connections(step: &Step) -> bool {
+    step.kind().changes_cluster() && !matches!(step, Step::Process(ProcessAction::Start, _))
 }
 
 fn may_print_source_port(step: &Step) -> bool {

@@ -70,11 +70,14 @@ fn random_fault(rng: &mut SmallRngStream) -> String {
 
 fn random_command(rng: &mut SmallRngStream) -> String {
     let node = 7000 + rng.below(NODES);
+    if rng.below(5) == 0 {
+        return format!("start {node}");
+    }
     let commands = ["cluster nodes", "cluster info", "publish channel message", "set key value"];
     format!("on {node} {}", commands[rng.below(commands.len() as u32) as usize])
 }
 
-/// Returns a scenario that loses a zone among other faults, and then only sends commands.
+/// Returns a scenario that loses a zone among other faults, and then only sends commands and starts nodes.
 fn random_scenario(seed: u64, faults: u32) -> String {
     let mut rng = Seed(seed).small_stream(RngPurpose::TestCase, 0, 0);
     let mut actions = Vec::from_iter((0..faults).map(|_| random_fault(&mut rng)));
@@ -138,7 +141,7 @@ fn parking_waits_for_the_steps_that_depend_on_link_ids() {
         );
         run(&scenario, false).1.events < run(&scenario, true).1.events
     };
-    assert!(is_parked("cluster info"));
+    assert!(is_parked("cluster info") && is_parked("start 7001"));
     for step in ["CLIENT LIST", "log 7000", "kill 7005"] {
         assert!(!is_parked(step), "{step}");
     }
