@@ -94,8 +94,16 @@ impl Campaign {
         self.base.as_ref().map_or(given.unwrap_or(DEFAULT_VERSION), |base| base.version(given))
     }
 
-    /// Returns the version that `plan` upgrades from or to, whichever is not the requested one.
+    /// Returns the version that `plan` upgrades from or to, whichever is not the requested one. Both
+    /// versions of the user's own upgrade count as requested.
     fn other_version(&self, plan: &Plan) -> Option<&'static str> {
+        let procedures = self.base.iter().filter(|base| base.has_procedure());
+        let mut scripted =
+            procedures.flat_map(|base| &base.script).flat_map(|it| &it.executed_steps);
+        if scripted.any(|(_, planned)| matches!(planned.step, Step::Upgrade(..))) {
+            return None;
+        }
+
         let to = plan.steps.iter().find_map(|planned| match planned.step {
             Step::Upgrade(_, to) => Some(to),
             _ => None,
@@ -127,4 +135,22 @@ fn violations_on_version(
     }
     let Ok(plan) = trial::load(&pinned_to_version(file, version)) else { return BTreeSet::new() };
     trial::triggered_violations(&plan, &Vec::from_iter(targets))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{BaseScenario, Profile};
+
+    #[test]
+    fn only_a_generated_upgrade_has_another_version() {
+        let text = "cluster = { masters = 3, replicas-per-master = 1, formed = true }
+                    script.steps = ['upgrade 7003 to redis-7.0', 'restart 7003']";
+        let plan = trial::read(text).unwrap();
+        let other_version =
+            |base| Campaign { profile: Profile::default(), base }.other_version(&plan);
+
+        assert_eq!(other_version(None), Some("redis-7.0"));
+        assert_eq!(other_version(BaseScenario::of(trial::parse(text).unwrap()).ok()), None);
+    }
 }
