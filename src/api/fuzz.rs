@@ -123,7 +123,7 @@ impl Fuzzer {
     pub fn findings(&mut self) -> Vec<FuzzFinding> {
         let CampaignState { stats, shrink_cache, .. } = &mut self.run.state;
         shrink_cache.reset_findings();
-        let findings = self.run.campaign.classified_findings(stats, shrink_cache, |_| true);
+        let findings = self.run.campaign.classified_findings(stats, shrink_cache, || true);
         self.run.state.script_finding().into_iter().chain(findings).map(FuzzFinding).collect()
     }
 

@@ -58,7 +58,7 @@ pub use crate::campaign::stats::{
 };
 pub use crate::campaign::variants::{InvalidVariants, VariantResults, Variants};
 pub use crate::campaign::verdict::{CampaignStatus, CampaignVerdict, FailOn, PromiseResult};
-pub use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
+pub use crate::campaign::{Campaign, Finding, ShrinkCache};
 pub use crate::causes::catalogue::{CauseScenario, RootCause, RootCauseKind, UpstreamReport};
 pub use crate::causes::known::KnownIssue;
 pub use crate::causes::triage::FailureIndex;

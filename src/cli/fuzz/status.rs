@@ -7,11 +7,11 @@ use crate::cli::error::CliError;
 use crate::cli::fuzz::INCOMPLETE_EXIT_CODE;
 use crate::cli::signal::Signal;
 use sim_core::Span;
+use sim_fuzz::BaseScenario;
 use sim_fuzz::driver::{
     CampaignActivity, CampaignRun, Limits, SearchProgress, Throughput, UnfinishedWork,
 };
 use sim_fuzz::trial::PhaseProgress;
-use sim_fuzz::{BaseScenario, ShrinkProgress};
 use sim_scenario::durations::{approx_duration, human_readable};
 use sim_scenario::units::plural;
 
@@ -52,11 +52,7 @@ pub(super) fn announcement(run: &CampaignRun, limits: &Limits) -> String {
 pub(super) fn activity(activity: &CampaignActivity) -> String {
     match activity {
         CampaignActivity::Searching(progress) => search_progress(progress),
-        CampaignActivity::Shrinking(phase) => {
-            let ShrinkProgress { position, total } = phase.progress();
-            let left = time_left(position.saturating_sub(1), total, phase.stopwatch.elapsed());
-            format!("shrinking {position} of {}{left}", plural(total, "failure"))
-        }
+        CampaignActivity::Shrinking(progress) => phase("shrinking", progress, "failure"),
         CampaignActivity::ShrinkingCounterexample => {
             "shrinking the first counterexample".to_owned()
         }

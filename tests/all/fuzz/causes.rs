@@ -192,7 +192,7 @@ fn enabling_all_fixes_leaves_only_limitations_known() {
     profile.rules = RuleChange::fixes(Default::default());
     let (after, campaign, stats) = violations(&profile);
     assert!(after * 3 < before, "{before}, {after}");
-    for finding in campaign.classified_findings(&stats, &mut ShrinkCache::new(), |_| true) {
+    for finding in campaign.classified_findings(&stats, &mut ShrinkCache::new(), || true) {
         assert!(
             !matches!(finding.cause, ViolationCause::KnownIssue(it) if it.fix.is_some()),
             "{finding:?}"

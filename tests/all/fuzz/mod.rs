@@ -77,10 +77,10 @@ fn results_do_not_depend_on_how_seeds_are_split() {
 fn every_finding_reproduces_its_violation() {
     let stats = tally(0..40);
     let findings: Vec<Finding> =
-        campaign().classified_findings(&stats, &mut ShrinkCache::new(), |_| true);
+        campaign().classified_findings(&stats, &mut ShrinkCache::new(), || true);
     assert!(findings.len() > 2, "{findings:?}");
     let again = single_threaded(|| {
-        campaign().classified_findings(&stats, &mut ShrinkCache::new(), |_| true)
+        campaign().classified_findings(&stats, &mut ShrinkCache::new(), || true)
     });
     assert_eq!(again, findings);
     for finding in &findings {
@@ -100,9 +100,9 @@ fn every_finding_reproduces_its_violation() {
 #[ignore = "slow"]
 fn findings_are_stable_when_more_seeds_are_run() {
     let mut cut = ShrinkCache::new();
-    let before = campaign().classified_findings(&tally(0..30), &mut cut, |_| true);
+    let before = campaign().classified_findings(&tally(0..30), &mut cut, || true);
     assert!(before.len() > 2, "{before:?}");
-    let without_time = campaign().classified_findings(&tally(0..60), &mut cut, |_| false);
+    let without_time = campaign().classified_findings(&tally(0..60), &mut cut, || false);
     let plans = |findings: &[Finding]| -> Vec<_> {
         findings.iter().map(|finding| (finding.signature.clone(), finding.seed)).collect()
     };

@@ -76,7 +76,7 @@ fn a_rule_only_counts_as_a_fix_if_it_removes_the_problem() {
 #[ignore = "slow"]
 fn waiting_longer_does_not_change_the_harm_of_a_finding() {
     let stats = super::tally(100..extended(130, 200));
-    let findings = super::campaign().classified_findings(&stats, &mut ShrinkCache::new(), |_| true);
+    let findings = super::campaign().classified_findings(&stats, &mut ShrinkCache::new(), || true);
     assert!(findings.len() > extended(1, 5));
 
     for finding in findings {

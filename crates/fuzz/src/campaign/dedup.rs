@@ -3,8 +3,9 @@
 use rayon::prelude::*;
 
 use crate::campaign::stats::CampaignStats;
-use crate::campaign::{FailingCase, Finding, ShrinkCache, ShrinkProgress, selection};
+use crate::campaign::{FailingCase, Finding, ShrinkCache, selection};
 use crate::shrink::ShrunkCase;
+use crate::trial::PhaseProgress;
 use crate::trial::active_case::with_active_case;
 use crate::trial::signature::Signature;
 use sim_core::Seed;
@@ -32,13 +33,14 @@ pub(crate) fn findings(
     cache: &mut ShrinkCache,
     is_wanted: &dyn Fn(&FailingCase) -> bool,
     shrink: &(dyn Fn(Seed, &Signature) -> ShrinkAttempt + Sync),
-    should_continue: &dyn Fn(ShrinkProgress) -> bool,
+    should_continue: &dyn Fn() -> bool,
+    progress: &PhaseProgress,
 ) -> Vec<Finding> {
     // Each dismissed test case brings another one into the sample.
     let queue = loop {
         let mut queue = selection::sample(stats, cache);
         queue.retain(is_wanted);
-        let is_complete = shrink_missing(&queue, cache, shrink, should_continue);
+        let is_complete = shrink_missing(&queue, cache, shrink, should_continue, progress);
         if !is_complete || !queue.iter().any(|case| cache.is_dismissed(case)) {
             break queue;
         }
@@ -63,7 +65,17 @@ pub(crate) fn cached_findings(
 ) -> (Vec<Finding>, bool) {
     let is_complete =
         selection::sample(stats, cache).iter().all(|case| cache.shrunk.contains_key(case));
-    (findings(stats, cache, &|_| true, &|_, _| Err(Postponed), &|_| false), is_complete)
+    (
+        findings(
+            stats,
+            cache,
+            &|_| true,
+            &|_, _| Err(Postponed),
+            &|| false,
+            &PhaseProgress::default(),
+        ),
+        is_complete,
+    )
 }
 
 /// Returns false if some test case is left to shrink.
@@ -71,22 +83,26 @@ fn shrink_missing(
     queue: &[FailingCase],
     cache: &mut ShrinkCache,
     shrink: &(dyn Fn(Seed, &Signature) -> ShrinkAttempt + Sync),
-    should_continue: &dyn Fn(ShrinkProgress) -> bool,
+    should_continue: &dyn Fn() -> bool,
+    progress: &PhaseProgress,
 ) -> bool {
     let missing: Vec<&FailingCase> =
         queue.iter().filter(|case| !cache.shrunk.contains_key(case)).collect();
-    let mut progress =
-        ShrinkProgress { position: queue.len() - missing.len() + 1, total: queue.len() };
+    progress.set(queue.len() - missing.len(), queue.len());
 
     for batch in missing.chunks(1 + BATCH_PER_THREAD * (rayon::current_num_threads() - 1)) {
-        let admitted = batch.iter().take_while(|_| should_continue(progress)).count();
+        let admitted = batch.iter().take_while(|_| should_continue()).count();
         // Unlike `par_iter`, this starts the test cases in order.
         let attempts: Vec<_> = batch[..admitted]
             .iter()
             .par_bridge()
             .map(|&case| {
                 let (signature, seed) = (&case.0, Seed(case.1));
-                (case, with_active_case(Some(seed), || shrink(seed, signature)))
+                let attempt = with_active_case(Some(seed), || shrink(seed, signature));
+                if attempt.is_ok() {
+                    progress.advance();
+                }
+                (case, attempt)
             })
             .collect();
 
@@ -94,7 +110,7 @@ fn shrink_missing(
         for (case, attempt) in attempts {
             let Ok(shrunk) = attempt else {
                 // The caller learns of the pending work by being asked again.
-                should_continue(progress);
+                should_continue();
                 is_complete = false;
                 continue;
             };
@@ -103,7 +119,6 @@ fn shrink_missing(
         if !is_complete {
             return false;
         }
-        progress.position += admitted;
     }
     true
 }
@@ -132,4 +147,30 @@ fn is_duplicate(one: &Finding, other: &Finding) -> bool {
         && one.fault_kinds.includes_similar(other.fault_kinds)
         && other.fault_kinds.includes_similar(one.fault_kinds)
         && (rank(one) == rank(other) || one.signature.promise().is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+
+    #[test]
+    fn progress_counts_each_finished_failure_of_a_batch() {
+        let queue = Vec::from_iter((0..6).map(|seed| (Signature::of_promise("expect"), seed)));
+        let progress = PhaseProgress::default();
+        let most_done = AtomicUsize::new(0);
+        let shrink = |_, _: &Signature| {
+            most_done.fetch_max(progress.done(), Ordering::Relaxed);
+            Ok(None)
+        };
+
+        let pool = rayon::ThreadPoolBuilder::new().num_threads(2).build().unwrap();
+        pool.install(|| {
+            shrink_missing(&queue, &mut ShrinkCache::default(), &shrink, &|| true, &progress)
+        });
+        // When the last failure begins, the other thread can be busy with only one.
+        assert!(most_done.into_inner() >= 4);
+        assert_eq!((progress.done(), progress.total()), (6, 6));
+    }
 }

@@ -162,15 +162,6 @@ impl KnownIssue {
     }
 }
 
-/// Progress through the queue of failing test cases.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ShrinkProgress {
-    /// The 1-based position of the next test case.
-    pub position: usize,
-    /// The length of the queue.
-    pub total: usize,
-}
-
 impl Campaign {
     /// Turns the campaign into an exhaustive search. Without a base scenario, the search uses the
     /// profile's smallest cluster.
@@ -350,30 +341,34 @@ impl Campaign {
         cache: &mut ShrinkCache,
         should_continue: impl Fn() -> bool,
     ) -> Vec<Finding> {
-        self.findings_with_progress(stats, cache, |_| should_continue())
-    }
-
-    /// Like [`Campaign::findings`], but also passes the current progress to the callback.
-    fn findings_with_progress(
-        &self,
-        stats: &CampaignStats,
-        cache: &mut ShrinkCache,
-        should_continue: impl Fn(ShrinkProgress) -> bool,
-    ) -> Vec<Finding> {
         let shrink = |seed, target: &Signature| discard_if_cancelled(self.shrink(seed, target));
-        dedup::findings(stats, cache, &|_| true, &shrink, &should_continue)
+        dedup::findings(
+            stats,
+            cache,
+            &|_| true,
+            &shrink,
+            &should_continue,
+            &PhaseProgress::default(),
+        )
     }
 
-    /// Returns the same findings as [`Campaign::findings_with_progress`], but runs only the
+    /// Returns the same findings as [`Campaign::findings`], but runs only the
     /// experiments that decide whether a finding is new.
     pub fn classified_findings(
         &self,
         stats: &CampaignStats,
         cache: &mut ShrinkCache,
-        should_continue: impl Fn(ShrinkProgress) -> bool,
+        should_continue: impl Fn() -> bool,
     ) -> Vec<Finding> {
         let shrink =
             |seed, target: &Signature| discard_if_cancelled(self.shrink_and_classify(seed, target));
-        dedup::findings(stats, cache, &|_| true, &shrink, &should_continue)
+        dedup::findings(
+            stats,
+            cache,
+            &|_| true,
+            &shrink,
+            &should_continue,
+            &PhaseProgress::default(),
+        )
     }
 }

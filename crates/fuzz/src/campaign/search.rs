@@ -5,6 +5,7 @@ use std::cell::Cell;
 use crate::campaign::dedup::{self, discard_if_cancelled};
 use crate::campaign::stats::CampaignStats;
 use crate::campaign::{Campaign, Finding, ShrinkCache};
+use crate::trial::PhaseProgress;
 use crate::trial::signature::Signature;
 
 /// Shrinks the failures in `stats` until one of the findings is wanted.
@@ -18,7 +19,7 @@ pub fn first_finding(
         // Allow one expensive step per round. The earlier steps are repeated from the cache.
         cache.reset_findings();
         let requested_steps = Cell::new(0);
-        let findings = campaign.classified_findings(stats, cache, |_| {
+        let findings = campaign.classified_findings(stats, cache, || {
             requested_steps.set(requested_steps.get() + 1);
             requested_steps.get() == 1
         });
@@ -51,7 +52,14 @@ fn findings_of(
     let shrink =
         |seed, target: &Signature| discard_if_cancelled(campaign.shrink_and_classify(seed, target));
     cache.reset_findings();
-    dedup::findings(stats, cache, &|(signature, _)| signature == violation, &shrink, &|_| true)
+    dedup::findings(
+        stats,
+        cache,
+        &|(signature, _)| signature == violation,
+        &shrink,
+        &|| true,
+        &PhaseProgress::default(),
+    )
 }
 
 /// Returns true if an experiment has shown that the violation needs a defect or a rule override.

@@ -39,5 +39,4 @@ pub use crate::driver::promise::PromiseReport;
 pub use crate::driver::search::{CampaignOutcome, CampaignRun, Limits, Throughput, UnfinishedWork};
 pub use crate::driver::seeds::{GAPS_MAX, SeedGap, SeedShard};
 pub use crate::driver::server_record::{ServerRecord, check_same_server};
-pub use crate::driver::shrinking::ShrinkPhase;
 pub use crate::driver::state::CampaignState;

@@ -7,7 +7,6 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use crate::campaign::Finding;
-use crate::driver::shrinking::ShrinkPhase;
 use crate::remedy::{PartialRemedy, RemedyReport};
 use crate::report::ReplayCache;
 use crate::trial::PhaseProgress;
@@ -54,7 +53,7 @@ impl CampaignObserver for NullObserver {}
 /// Work that may take long. Another thread can read its progress meanwhile.
 pub enum CampaignActivity {
     Searching(Arc<SearchProgress>),
-    Shrinking(Arc<ShrinkPhase>),
+    Shrinking(Arc<PhaseProgress>),
     ShrinkingCounterexample,
     ShrinkingExamples(Arc<PhaseProgress>),
     TestingRemedies(Arc<PhaseProgress>),

@@ -1,12 +1,13 @@
 //! Analyses a campaign's failures in passes, and saves the findings after each one.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::Signature;
 use crate::campaign::dedup::{self, discard_if_cancelled};
-use crate::campaign::{FailingCase, Finding, ShrinkProgress};
+use crate::campaign::{FailingCase, Finding};
+use crate::trial::PhaseProgress;
 
 use crate::driver::directory::FindingsUpdate;
 use crate::driver::error::{CampaignError, CampaignResult};
@@ -127,15 +128,16 @@ impl CampaignRun {
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<CampaignOutcome> {
         let hard_token = self.token.with_timeout(hard_limit);
-        let phase = Arc::new(ShrinkPhase::new(hard_token.with_timeout(soft_limit)));
-        let activity = observer.begin_activity(CampaignActivity::Shrinking(Arc::clone(&phase)));
+        let soft_token = hard_token.with_timeout(soft_limit);
+        let progress = Arc::new(PhaseProgress::default());
+        let activity = observer.begin_activity(CampaignActivity::Shrinking(Arc::clone(&progress)));
         let pass_length = if self.dir.is_some() { Some(SAVE_INTERVAL) } else { None };
 
         // Work in passes, so that the results can be saved in between. The gate ends a pass by
         // refusing the next test case.
         let (findings, is_complete) = loop {
-            let limiter = ShrinkPassLimiter::new(Arc::clone(&phase), pass_length);
-            let mut findings = self.shrink_pass(scope, &hard_token, &limiter);
+            let limiter = ShrinkPassLimiter::new(&soft_token, pass_length);
+            let mut findings = self.shrink_pass(scope, &hard_token, &limiter, &progress);
             if let Some(first) =
                 self.state.script_finding().or_else(|| self.promise_report.counterexample.clone())
             {
@@ -150,7 +152,7 @@ impl CampaignRun {
             self.write_findings(&findings, FindingsUpdate::AddNew)?;
 
             let is_complete = limiter.has_admitted_all();
-            if is_complete || phase.token.is_cancelled() {
+            if is_complete || soft_token.is_cancelled() {
                 break (findings, is_complete);
             }
         };
@@ -177,7 +179,8 @@ impl CampaignRun {
         &mut self,
         scope: FailureScope,
         token: &CancellationToken,
-        limiter: &ShrinkPassLimiter,
+        limiter: &ShrinkPassLimiter<'_>,
+        progress: &PhaseProgress,
     ) -> Vec<Finding> {
         // Results of an earlier version of the checker are reported as they were stored.
         if self.state.has_outdated_results() {
@@ -196,12 +199,12 @@ impl CampaignRun {
         };
         let shrink = |seed, target: &Signature| match &self.server {
             // A test case may have waited in its batch until after the soft limit.
-            _ if limiter.phase.token.is_cancelled() => Err(dedup::Postponed),
+            _ if limiter.token.is_cancelled() => Err(dedup::Postponed),
             Some(server) => server.try_shrink(&campaign.generate_case(seed), target),
             None => discard_if_cancelled(campaign.shrink_and_classify(seed, target)),
         };
         token.apply_in(&self.thread_pool, || {
-            dedup::findings(stats, shrink_cache, &is_wanted, &shrink, &|next| limiter.admit(next))
+            dedup::findings(stats, shrink_cache, &is_wanted, &shrink, &|| limiter.admit(), progress)
         })
     }
 
@@ -216,46 +219,19 @@ pub(super) fn shrinking_share(left: Duration) -> Duration {
     left / 4 * 3
 }
 
-/// A period of shrinking, which its passes share with the observer.
-pub struct ShrinkPhase {
-    pub stopwatch: Stopwatch,
-    token: CancellationToken,
-    current_failure: AtomicUsize,
-    total_failures: AtomicUsize,
-}
-
-impl ShrinkPhase {
-    fn new(token: CancellationToken) -> ShrinkPhase {
-        ShrinkPhase {
-            stopwatch: Stopwatch::start(),
-            token,
-            current_failure: AtomicUsize::new(0),
-            total_failures: AtomicUsize::new(0),
-        }
-    }
-
-    #[must_use]
-    pub fn progress(&self) -> ShrinkProgress {
-        ShrinkProgress {
-            position: self.current_failure.load(Ordering::Relaxed),
-            total: self.total_failures.load(Ordering::Relaxed),
-        }
-    }
-}
-
 /// Decides whether a shrinking pass may start on another failure.
-struct ShrinkPassLimiter {
-    phase: Arc<ShrinkPhase>,
+struct ShrinkPassLimiter<'a> {
+    token: &'a CancellationToken,
     stopwatch: Stopwatch,
     time_limit: Option<Duration>,
     has_started: AtomicBool,
     has_refused: AtomicBool,
 }
 
-impl ShrinkPassLimiter {
-    fn new(phase: Arc<ShrinkPhase>, time_limit: Option<Duration>) -> ShrinkPassLimiter {
+impl<'a> ShrinkPassLimiter<'a> {
+    fn new(token: &'a CancellationToken, time_limit: Option<Duration>) -> ShrinkPassLimiter<'a> {
         ShrinkPassLimiter {
-            phase,
+            token,
             stopwatch: Stopwatch::start(),
             time_limit,
             has_started: AtomicBool::new(false),
@@ -263,15 +239,12 @@ impl ShrinkPassLimiter {
         }
     }
 
-    /// Updates the progress, and returns true if the `next` failure may be shrunk.
-    fn admit(&self, next: ShrinkProgress) -> bool {
-        self.phase.current_failure.store(next.position, Ordering::Relaxed);
-        self.phase.total_failures.store(next.total, Ordering::Relaxed);
-
+    /// Returns true if the next failure may be shrunk.
+    fn admit(&self) -> bool {
         // The first failure is exempt from the pass's length, so that every pass makes progress.
         let had_begun = self.has_started.swap(true, Ordering::Relaxed);
         let is_overdue = self.time_limit.is_some_and(|length| self.stopwatch.elapsed() > length);
-        if self.phase.token.is_cancelled() || (had_begun && is_overdue) {
+        if self.token.is_cancelled() || (had_begun && is_overdue) {
             self.has_refused.store(true, Ordering::Relaxed);
             return false;
         }

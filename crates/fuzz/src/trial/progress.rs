@@ -20,6 +20,12 @@ impl PhaseProgress {
         self.total.fetch_add(count, Ordering::Relaxed);
     }
 
+    pub(crate) fn set(&self, done: usize, total: usize) {
+        self.stopwatch.get_or_init(Stopwatch::start);
+        self.done.store(done, Ordering::Relaxed);
+        self.total.store(total, Ordering::Relaxed);
+    }
+
     pub(crate) fn advance(&self) {
         self.done.fetch_add(1, Ordering::Relaxed);
     }
