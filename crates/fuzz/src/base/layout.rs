@@ -109,6 +109,22 @@ impl Layout {
         replicas.filter(|(_, member)| member.is_synced).map(|(node, _)| node)
     }
 
+    /// Returns each running master, followed by its replicas.
+    pub(crate) fn shards(&self) -> Vec<Vec<NodeNo>> {
+        let mut shards = Vec::new();
+        for (node, master) in self.members().filter(|(_, member)| member.master.is_none()) {
+            let replicas = self.members().filter(|(_, member)| member.master == Some(master.id));
+            shards.push(std::iter::once(node).chain(replicas.map(|(node, _)| node)).collect());
+        }
+        shards
+    }
+
+    /// Returns the state of a member, apart from its ID and that of its master.
+    pub(crate) fn state_of(&self, node: NodeNo) -> Option<impl PartialEq + use<>> {
+        let member = self.members[node.index()]?;
+        Some((member.has_slots, member.is_synced, member.has_atomic_migration))
+    }
+
     /// Returns a node that replicates a replica of `master`, together with that replica.
     pub(crate) fn chained_replica(&self, master: NodeNo) -> Option<(NodeNo, NodeNo)> {
         let mut chains = self.members().filter_map(|(node, _)| Some((node, self.master_of(node)?)));

@@ -8,7 +8,7 @@ use sim_engine::{LinkKind, NodeNo, Observer, RecordPayload, Subscription, WorldR
 use sim_node::clients::command::{is_query, spec_of};
 use sim_node::config_file::canonical_name;
 
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct NodeHistory {
     restarts: u32,
     /// The commands with side effects that clients have sent, except those that take keys.
@@ -34,7 +34,7 @@ impl NodeHistory {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct NodeHistories(BTreeMap<NodeNo, NodeHistory>);
 
 impl NodeHistories {

@@ -1,7 +1,7 @@
 //! Decides which nodes and shards a scenario can tell apart, other than by their settings.
 
 use crate::base::BaseScenario;
-use crate::base::dry_run::FinalCluster;
+use crate::base::node_history::NodeHistories;
 use crate::base::promises::{concerns_data, is_zero_check};
 use crate::base::script::LineRole;
 use crate::exhaustive::partial_cuts::NodeClass;
@@ -127,27 +127,27 @@ pub(super) fn node_classes(base: &BaseScenario, plan: &Plan, may_merge: bool) ->
     classes
 }
 
-/// Divides `classes` further by the place of each node, and by what a procedure has done to it.
-pub(super) fn after_procedure(
-    classes: &[NodeClass],
-    end: &FinalCluster,
-    plan: &Plan,
-) -> Vec<usize> {
+/// Divides `classes` further by the place of each node.
+pub(super) fn with_places(classes: &[NodeClass], plan: &Plan) -> Vec<usize> {
     let zones = named_groups(plan, GroupKind::Zone);
     let node_classes = equivalence::node_classes(plan);
     let mut traits = Vec::new();
     for node in plan.roster.all() {
         let zone = zones.iter().position(|(_, nodes)| nodes.contains(&node));
-        let is_synced = end.synced_replicas.contains(&node);
-        traits.push((
-            classes[node.index()],
-            zone,
-            node_classes[node.index()],
-            is_synced,
-            end.histories.get(node),
-        ));
+        traits.push((classes[node.index()], zone, node_classes[node.index()]));
     }
     first_occurrence_indices(&traits)
+}
+
+/// Divides `classes` further by what a procedure has done to each node so far, and by its `state`.
+pub(crate) fn with_histories<S: PartialEq>(
+    classes: &[usize],
+    histories: &NodeHistories,
+    state: impl Fn(NodeNo) -> S,
+) -> Vec<usize> {
+    let numbered = (0..).map(NodeNo).zip(classes);
+    let traits = numbered.map(|(node, class)| (class, state(node), histories.get(node)));
+    first_occurrence_indices(&Vec::from_iter(traits))
 }
 
 fn checks_threshold(step: &Step) -> bool {

@@ -11,10 +11,10 @@
 mod block;
 pub(crate) mod bounds;
 pub(crate) mod domains;
-mod equivalence;
+pub(crate) mod equivalence;
 mod layout;
 mod partial_cuts;
-mod representatives;
+pub(crate) mod representatives;
 mod risk;
 #[cfg(test)]
 mod soundness_tests;

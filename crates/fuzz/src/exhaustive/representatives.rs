@@ -5,17 +5,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::topology::Topology;
 use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};
 use sim_analysis::equivalence::canonical_members;
 use sim_engine::NodeNo;
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Representatives {
+pub(crate) struct Representatives {
     /// The indices of the losses that stand for others, in ascending order.
     pub(super) losses: Vec<usize>,
     /// The nodes of each domain that is left out, with those that are tried in its place.
-    pub(super) of_domain: BTreeMap<Vec<NodeNo>, Vec<NodeNo>>,
+    pub(crate) of_domain: BTreeMap<Vec<NodeNo>, Vec<NodeNo>>,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -25,16 +24,17 @@ struct ShardMember {
 }
 
 impl Representatives {
-    /// Removes the `losses` that are equivalent to an earlier one. `classes` is indexed by node number.
-    pub(super) fn select(
+    /// Removes the `losses` that are equivalent to an earlier one. Each shard starts with its master, and
+    /// `classes` is indexed by node number.
+    pub(crate) fn select(
         losses: &mut Vec<SurvivalFault>,
-        topology: &Topology,
+        shards: &[Vec<NodeNo>],
         classes: &[usize],
     ) -> Representatives {
         let mut representatives = Representatives::default();
         let mut first_of_class = BTreeMap::new();
         for loss in std::mem::take(losses) {
-            let first = match affected_shard(&loss, topology, classes) {
+            let first = match affected_shard(&loss, shards, classes) {
                 Some(members) => {
                     *first_of_class.entry((loss.kind, members)).or_insert(losses.len())
                 }
@@ -58,13 +58,12 @@ impl Representatives {
 /// Returns the members of the shard that has all nodes of `loss`, if there is one.
 fn affected_shard(
     loss: &SurvivalFault,
-    topology: &Topology,
+    shards: &[Vec<NodeNo>],
     classes: &[usize],
 ) -> Option<Vec<ShardMember>> {
-    let mut shards = topology.shards.iter();
-    let shard = shards.find(|shard| loss.nodes.iter().all(|node| shard.nodes.contains(node)))?;
+    let shard = shards.iter().find(|shard| loss.nodes.iter().all(|node| shard.contains(node)))?;
 
-    let (_, members) = canonical_members(shard.nodes[0], &shard.nodes[1..], |node| ShardMember {
+    let (_, members) = canonical_members(shard[0], &shard[1..], |node| ShardMember {
         class: classes[node.index()],
         is_affected: loss.nodes.contains(&node),
     });
@@ -83,8 +82,8 @@ mod tests {
             far_side: Vec::new(),
         };
         let mut losses = Vec::from_iter(victims.iter().map(kill));
-        let representatives =
-            Representatives::select(&mut losses, &Topology::uniform(3, 1), &classes);
+        let shards = [0, 1, 2].map(|master| vec![NodeNo(master), NodeNo(master + 3)]);
+        let representatives = Representatives::select(&mut losses, &shards, &classes);
         let numbers = |loss: &SurvivalFault| loss.nodes.iter().map(|node| node.0).collect();
         (losses.iter().map(numbers).collect(), representatives)
     }

@@ -57,6 +57,8 @@ pub(crate) struct SurvivalSearch {
     pub(crate) late_restarts: Vec<SurvivalFault>,
     /// The number of seeds for each of `losses`.
     runs: u64,
+    /// For each node, a number that is equal for those that the scenario does not tell apart.
+    pub(crate) node_classes: Vec<usize>,
     /// The losses that stand for others.
     representatives: Representatives,
     /// The number of the first test case.
@@ -179,6 +181,7 @@ impl ScheduleSpace {
             losses: Vec::new(),
             late_restarts: Vec::new(),
             runs: bounds.grids[0].runs_per_schedule.into(),
+            node_classes: Vec::new(),
             representatives: Representatives::default(),
             first_case: if base.procedure.is_some() { FIRST_PROCEDURE_CASE } else { 0 },
             has_all_partitions: false,
@@ -210,11 +213,16 @@ impl ScheduleSpace {
         survival.add_domain_losses(SurvivalFaultKind::Restart);
         let classes =
             equivalence::node_classes(&base, plan, equivalents == EquivalentFaults::Merged);
+        survival.node_classes = equivalence::with_places(&classes, plan);
         if let Some(procedure) = base.procedure.as_ref().filter(|_| size > SMALL_CLUSTER_NODES_MAX)
         {
-            let classes = equivalence::after_procedure(&classes, procedure.final_cluster(), plan);
+            let end = procedure.final_cluster();
+            let is_synced = |node| end.synced_replicas.contains(&node);
+            let classes =
+                equivalence::with_histories(&survival.node_classes, &end.histories, is_synced);
+            let shards = Vec::from_iter(topology.shards.iter().map(|shard| shard.nodes.clone()));
             survival.representatives =
-                Representatives::select(&mut survival.losses, topology, &classes);
+                Representatives::select(&mut survival.losses, &shards, &classes);
         }
         if survival.merges_nodes() {
             survival.first_case = FIRST_CASE_WITH_REPRESENTATIVES;

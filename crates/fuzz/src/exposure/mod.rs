@@ -13,6 +13,7 @@ mod procedure;
 mod requests;
 mod search;
 mod seeds;
+mod targets;
 #[cfg(test)]
 mod tests;
 mod windows;

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use crate::base::layout::{Layout, LayoutSnapshot, LayoutWatch};
+use crate::base::node_history::NodeHistories;
 use crate::exhaustive::survival::SMALL_CLUSTER_NODES_MAX;
 use crate::exposure::procedure::Procedure;
 use crate::exposure::requests::{self, CliRequestInfo};
+use crate::exposure::targets::FaultTargets;
 use crate::trial::checkpoint::Checkpoint;
 use sim_core::{Span, Time};
-use sim_engine::{CliId, NodeNo, Simulation, World};
+use sim_engine::{CliId, NodeNo, ProcessStatus, Simulation, World};
 use sim_runner::{Sampler, ScriptStatus};
 use sim_scenario::NodeDirectory;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -57,16 +59,6 @@ pub(super) struct InjectionPoint {
     affected: FaultTargets,
 }
 
-/// The domains to lose at a point, besides those whose loss was fatal at the one before.
-#[derive(Clone, PartialEq, Eq)]
-pub(super) enum FaultTargets {
-    All,
-    /// The domains that have any of these nodes.
-    Nodes(Vec<NodeNo>),
-    /// No others. The point finds the end of a window that gossip or a timer closes.
-    PreviouslyFatal,
-}
-
 impl InjectionPoint {
     pub(super) fn affects(&self, domain: &[NodeNo]) -> bool {
         self.affected.includes(domain)
@@ -76,29 +68,6 @@ impl InjectionPoint {
     pub(super) fn advance_run(&self, plan: &Plan, run: Checkpoint) -> Option<Checkpoint> {
         // Even a wait of no length would run the events that are due now.
         if self.delay == Span::ZERO { Some(run) } else { run.wait_until(plan, self.at, None) }
-    }
-}
-
-impl FaultTargets {
-    /// Returns true if a domain with these nodes is a target.
-    pub(super) fn includes(&self, domain: &[NodeNo]) -> bool {
-        match self {
-            FaultTargets::All => true,
-            FaultTargets::Nodes(nodes) => nodes.iter().any(|node| domain.contains(node)),
-            FaultTargets::PreviouslyFatal => false,
-        }
-    }
-
-    fn union(self, other: FaultTargets) -> FaultTargets {
-        match (self, other) {
-            (FaultTargets::Nodes(some), FaultTargets::Nodes(others)) => {
-                FaultTargets::Nodes([some, others].concat())
-            }
-            (FaultTargets::PreviouslyFatal, targets) | (targets, FaultTargets::PreviouslyFatal) => {
-                targets
-            }
-            _ => FaultTargets::All,
-        }
     }
 }
 
@@ -129,7 +98,9 @@ impl ScriptPrefix {
 pub(super) fn scan_script(procedure: &Procedure<'_>) -> Option<ScriptScan> {
     let plan = &procedure.plan;
     let first = plan.steps.iter().position(|planned| planned.step.kind().changes_cluster())?;
-    let mut base_run = Checkpoint::start(plan)?.run_to(plan, first)?;
+    let is_large = plan.nodes.len() > SMALL_CLUSTER_NODES_MAX;
+    let start = if is_large { Checkpoint::start_with_histories } else { Checkpoint::start };
+    let mut base_run = start(plan)?.run_to(plan, first)?;
     let layout = Layout::of(base_run.world(), &plan.roster);
     let mut scanner =
         ScriptScanner { procedure, scan: ScriptScan::default(), layout, next_recheck: None };
@@ -214,8 +185,9 @@ impl ScriptScanner<'_> {
     }
 
     fn add_prefix_with_point(&mut self, prefix: ScriptPrefix, step: usize, run: &Checkpoint) {
+        let roster = &self.procedure.plan.roster;
         let candidate =
-            CandidatePoint::of(run.world(), &self.procedure.plan.roster, PointTrigger::Step);
+            CandidatePoint::of(run.world(), roster, PointTrigger::Step, &run.history_reader());
         self.next_recheck = Some((candidate.at, FIRST_RECHECK_DELAY));
         self.scan.prefixes.push(prefix);
         self.add_point(step, candidate.at, Span::ZERO, candidate, FaultTargets::All);
@@ -241,6 +213,7 @@ impl ScriptScanner<'_> {
         let is_busy = prefix.is_running || run.has_running_redis_cli();
         let mut sampler = PointSampler {
             roster: &plan.roster,
+            read_histories: &run.history_reader(),
             layout: self.layout.clone(),
             watch: LayoutWatch::default(),
             next_recheck: self.next_recheck,
@@ -293,7 +266,7 @@ impl ScriptScanner<'_> {
         step: usize,
         start: Time,
         remaining: Span,
-        CandidatePoint { at, state: snapshot, trigger }: CandidatePoint,
+        CandidatePoint { at, state: snapshot, trigger, histories }: CandidatePoint,
         mut targets: FaultTargets,
     ) {
         let layout = &snapshot.layout;
@@ -301,8 +274,11 @@ impl ScriptScanner<'_> {
             // The number of masters matters to every shard.
             let has_same_masters =
                 layout.slot_owners().count() == self.layout.slot_owners().count();
+            let changed = layout.nodes_of_changed_shards(&self.layout);
             if has_same_masters {
-                targets = FaultTargets::Nodes(layout.nodes_of_changed_shards(&self.layout));
+                targets = FaultTargets::Nodes(changed);
+            } else if let Some(histories) = histories {
+                targets = FaultTargets::distinct(self.procedure, layout, &histories, &changed);
             }
         }
         let mut affected = match trigger {
@@ -377,6 +353,8 @@ struct CandidatePoint {
     at: Time,
     state: LayoutSnapshot,
     trigger: PointTrigger,
+    /// `None` if no nodes are to count as equivalent.
+    histories: Option<NodeHistories>,
 }
 
 #[derive(Clone, Copy)]
@@ -390,14 +368,29 @@ enum PointTrigger {
 }
 
 impl CandidatePoint {
-    fn of(world: &World, directory: &NodeDirectory, trigger: PointTrigger) -> CandidatePoint {
-        CandidatePoint { at: world.now(), state: LayoutSnapshot::of(world, directory), trigger }
+    fn of(
+        world: &World,
+        directory: &NodeDirectory,
+        trigger: PointTrigger,
+        read_histories: &dyn Fn() -> Option<NodeHistories>,
+    ) -> CandidatePoint {
+        // A fault sets nodes apart in ways that no history shows.
+        let may_merge = matches!(trigger, PointTrigger::Step | PointTrigger::Change)
+            && world.has_no_active_faults()
+            && directory.all().all(|node| world.status(node) != ProcessStatus::Paused);
+        CandidatePoint {
+            at: world.now(),
+            state: LayoutSnapshot::of(world, directory),
+            trigger,
+            histories: if may_merge { read_histories() } else { None },
+        }
     }
 }
 
 /// Looks at a run after each event.
 struct PointSampler<'a> {
     roster: &'a NodeDirectory,
+    read_histories: &'a dyn Fn() -> Option<NodeHistories>,
     layout: Layout,
     watch: LayoutWatch,
     next_recheck: Option<(Time, Span)>,
@@ -433,7 +426,7 @@ impl PointSampler<'_> {
             }
             _ => Some((world.now(), FIRST_RECHECK_DELAY)),
         };
-        self.candidates.push(CandidatePoint::of(world, self.roster, trigger));
+        self.candidates.push(CandidatePoint::of(world, self.roster, trigger, self.read_histories));
     }
 }
 

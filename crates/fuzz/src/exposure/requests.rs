@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use crate::exposure::points::FaultTargets;
+use crate::exposure::targets::FaultTargets;
 use sim_engine::redis_cli::{SentRequest, resolve};
 use sim_engine::{NodeNo, World};
 use sim_scenario::NodeDirectory;

@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 use crate::base::dry_run::ProcedureDryRun;
 use crate::base::layout::LayoutSnapshot;
 use crate::campaign::exposure::ScriptFault;
-use crate::exposure::points::{FaultTargets, ScriptScan};
+use crate::exposure::points::ScriptScan;
 use crate::exposure::procedure::Procedure;
+use crate::exposure::targets::FaultTargets;
 use sim_engine::NodeNo;
 
 /// A part of a layout on which the result of a loss depends.

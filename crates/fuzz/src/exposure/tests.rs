@@ -121,3 +121,29 @@ fn the_run_without_faults_is_that_of_sim_run() {
     plan.steps.truncate(end);
     assert_eq!(fingerprint(&plan), expected);
 }
+
+/// Returns the nodes that are killed while both nodes of a shard claim its slots.
+fn targets_during_failover(earlier_step: &str) -> Vec<u32> {
+    let campaign = search_of(&format!(
+        "cluster = {{ masters = 7, replicas-per-master = 1, formed = true }}\n\
+         config.cluster-node-timeout = 1000\n\
+         script.steps = ['{earlier_step}', 'redis-cli -p 7007 cluster failover', 'wait 1s']"
+    ));
+    let procedure = Procedure::of(&campaign, None).unwrap();
+    let scan = points::scan_script(&procedure).unwrap();
+    let has_extra_master =
+        |point: &&points::InjectionPoint| point.state.layout.slot_owners().count() == 8;
+    let point = scan.points.iter().find(has_extra_master).unwrap();
+    (0..14).filter(|&node| point.targets.includes(&[sim_engine::NodeNo(node)])).collect()
+}
+
+#[test]
+fn a_change_in_the_number_of_masters_tests_equivalent_nodes_once() {
+    assert_eq!(targets_during_failover("wait 1ms"), [0, 1, 7, 8]);
+}
+
+#[test]
+fn a_command_before_the_point_sets_its_shard_apart() {
+    let step = "redis-cli -p 7012 config set cluster-replica-no-failover yes";
+    assert_eq!(targets_during_failover(step), [0, 1, 5, 7, 8, 12]);
+}

@@ -7,10 +7,11 @@ use crate::campaign::exposure::{
     ExampleCase, ExposureReason, ExposureResults, ExposureWindow, ScriptCaseId, ScriptFault,
 };
 use crate::exhaustive::survival::SMALL_CLUSTER_NODES_MAX;
-use crate::exposure::points::{FaultTargets, InjectionPoint, POST_SCRIPT_TIME, ScriptScan};
-use crate::exposure::procedure::Procedure;
+use crate::exposure::points::{InjectionPoint, POST_SCRIPT_TIME, ScriptScan};
+use crate::exposure::procedure::{Procedure, ScriptLoss};
 use crate::exposure::search::{InjectionResult, SearchResults};
 use crate::exposure::seeds;
+use crate::exposure::targets::FaultTargets;
 use crate::trial::differences::DifferenceNames;
 use sim_analysis::domains::DomainKind;
 use sim_core::{SharedSort, Span};
@@ -238,8 +239,13 @@ impl WindowBuilder<'_> {
         let mut promises = BTreeSet::new();
         for result in &period.outcomes {
             let loss = &self.procedure.losses[result.loss];
-            if !domains.contains(&loss.domain.selector()) {
-                domains.push(loss.domain.selector());
+            let targets = &self.points[result.point].targets;
+            for ScriptLoss { domain, .. } in &self.procedure.losses {
+                let is_fatal = domain.nodes == loss.domain.nodes
+                    || targets.representative(&domain.nodes) == loss.domain.nodes;
+                if is_fatal && !domains.contains(&domain.selector()) {
+                    domains.push(domain.selector());
+                }
             }
             faults.insert(loss.fault);
             promises.extend(result.violated_promises.iter().map(|&index| self.promise(index)));

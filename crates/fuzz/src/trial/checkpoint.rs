@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 
+use crate::base::node_history::NodeHistories;
 use crate::trial::promise::PromiseLog;
 use crate::trial::{
     LoggedTrial, SIMULATED_EVENTS, TrialObserver, build_logged_trial, check_all_promises,
@@ -34,6 +35,12 @@ impl Checkpoint {
         Checkpoint::start_with(plan, TrialObserver::with_service(plan))
     }
 
+    /// Like [`Checkpoint::start`], but also records what is done to each node.
+    pub(crate) fn start_with_histories(plan: &Plan) -> Option<Checkpoint> {
+        let histories = Some(NodeHistories::default());
+        Checkpoint::start_with(plan, TrialObserver { histories, ..TrialObserver::default() })
+    }
+
     fn start_with(plan: &Plan, observer: TrialObserver) -> Option<Checkpoint> {
         if !PausedRun::supports(plan) {
             return None;
@@ -46,6 +53,12 @@ impl Checkpoint {
 
     pub(crate) fn world(&self) -> &World {
         &self.run.simulation().world
+    }
+
+    /// Returns a function that copies the histories as they are when it is called.
+    pub(crate) fn history_reader(&self) -> impl Fn() -> Option<NodeHistories> + use<> {
+        let observer = Rc::clone(&self.observer);
+        move || observer.borrow().histories.clone()
     }
 
     pub(crate) fn has_running_redis_cli(&self) -> bool {

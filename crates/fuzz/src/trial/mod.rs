@@ -35,6 +35,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::base::node_history::NodeHistories;
 pub(crate) use crate::trial::clients::ClientImpact;
 use crate::trial::cluster_state::ClusterState;
 use crate::trial::coverage::CoverageCounter;
@@ -307,6 +308,7 @@ struct TrialObserver {
     /// The last time at which a node lost its nodes.conf, which only an operator can repair.
     identity_lost_at: Option<Time>,
     outages: Option<OutageRecorder>,
+    histories: Option<NodeHistories>,
 }
 
 impl TrialObserver {
@@ -336,8 +338,10 @@ impl TrialObserver {
 
 impl Observer for TrialObserver {
     fn subscription(&self) -> Subscription {
-        let own = self.coverage.subscription().union(self.log.subscription());
-        self.outages.as_ref().map_or(own, |outages| own.union(outages.subscription()))
+        let outages = self.outages.iter().map(Observer::subscription);
+        let optional = outages.chain(self.histories.iter().map(Observer::subscription));
+        optional
+            .fold(self.coverage.subscription().union(self.log.subscription()), Subscription::union)
     }
 
     fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
@@ -345,6 +349,9 @@ impl Observer for TrialObserver {
         self.log.record(record, ids);
         if let Some(outages) = &mut self.outages {
             outages.record(record, ids);
+        }
+        if let Some(histories) = &mut self.histories {
+            histories.record(record, ids);
         }
         self.last_record_at = record.at;
         match record.payload {
