@@ -4,7 +4,8 @@
 //! cargo bench --bench commands [-- NAME...]
 //! ```
 //!
-//! The first column uses a small scenario. Each other column scales one of its dimensions by ten.
+//! The first column uses a small scenario. The next five scale one of its dimensions by ten, and
+//! the others add something ordinary that could switch off a fast path.
 //! A cell shows the time in plain runs, and in brackets the growth over the small scenario.
 //! An argument selects the tasks whose names contain it. `SIM_VERSION` selects the simulated version,
 //! and `SIM_BINARY` another build for the commands. `sim verify` is timed if `REAL_SERVER` names a
@@ -42,16 +43,42 @@ struct Size {
     keys: u32,
     steps: u32,
     faults: u32,
+    /// Further lines of the scenario.
+    settings: &'static str,
+    /// Further steps before and after the faults.
+    before: &'static [&'static str],
+    after: &'static [&'static str],
 }
 
-const SMALL: Size = Size { nodes: 12, seconds: 150, keys: 1_000, steps: 100, faults: 1 };
-const SIZES: [(&str, Size); 6] = [
+const DATA: &str = "data = { size = '1gb', writes = '200kb' }";
+const FAILOVER: &[&str] = &["redis-cli -p 7007 cluster failover", "wait until 7007 is master"];
+const RESHARD: &[&str] = &["redis-cli --cluster reshard 127.0.0.1:7001 --cluster-from {7001.id} \
+                            --cluster-to {7003.id} --cluster-slots 100 --cluster-yes"];
+const INFO_WAIT: &[&str] = &["wait until 7000 info master_link_status = up within 5m"];
+const LATE_START: &[&str] = &["kill 7010", "wait 40s", "start 7010"];
+
+const SMALL: Size = Size {
+    nodes: 12,
+    seconds: 150,
+    keys: 1_000,
+    steps: 100,
+    faults: 1,
+    settings: "",
+    before: &[],
+    after: &[],
+};
+const SIZES: [(&str, Size); 11] = [
     ("small", SMALL),
     ("nodes", Size { nodes: 10 * SMALL.nodes, ..SMALL }),
     ("time", Size { seconds: 10 * SMALL.seconds, ..SMALL }),
     ("keys", Size { keys: 10 * SMALL.keys, ..SMALL }),
     ("steps", Size { steps: 10 * SMALL.steps, ..SMALL }),
     ("faults", Size { faults: 10 * SMALL.faults, ..SMALL }),
+    ("size", Size { settings: DATA, ..SMALL }),
+    ("failover", Size { before: FAILOVER, ..SMALL }),
+    ("reshard", Size { before: RESHARD, ..SMALL }),
+    ("INFO", Size { settings: DATA, after: INFO_WAIT, ..SMALL }),
+    ("start", Size { after: LATE_START, ..SMALL }),
 ];
 
 /// Most failovers break this promise.
@@ -112,17 +139,19 @@ struct Timing {
 impl Size {
     /// Returns a scenario that writes keys, reads them, restarts masters, and ends with `last_steps`.
     fn scenario(self, last_steps: &str) -> String {
-        let Size { nodes, seconds, keys, steps, faults } = self;
+        let Size { nodes, seconds, keys, steps, faults, settings, before, after } = self;
         let masters = nodes / 2;
         let version = env::var_os("SIM_VERSION").unwrap_or_else(|| "redis-8.2".into());
         let version = version.display();
 
         let mut lines = vec![format!("{{ repeat = {keys}, steps = ['set key:{{round}} v'] }}")];
         lines.extend((0..steps).map(|step| format!("'get key:{}'", 1 + step % keys)));
+        lines.extend(before.iter().map(|step| format!("'{step}'")));
         for fault in 0..faults {
             lines.push(format!("'kill {} for 9s'", 7000 + fault % nodes));
             lines.push(format!("'wait {FAULT_INTERVAL}s'"));
         }
+        lines.extend(after.iter().map(|step| format!("'{step}'")));
         lines.push(format!("'wait {}s'", seconds - faults * FAULT_INTERVAL));
         lines.push(last_steps.to_owned());
 
@@ -130,6 +159,7 @@ impl Size {
             "cluster = {{ masters = {masters}, replicas-per-master = 1, formed = true, \
              version = '{version}', zones = ['a', 'b', 'c'] }}\n\
              config = {{ cluster-node-timeout = 5000, appendonly = true }}\n\
+             {settings}\n\
              script.steps = [\n{}\n]\n",
             lines.join(",\n")
         )
@@ -144,7 +174,7 @@ impl Inputs {
         fs::write(path.join("a.toml"), &scenario)?;
         fs::write(path.join("failing.toml"), size.scenario("'expect 7000 is master'"))?;
         // Without faults of its own, the whole script is the setup of each test case.
-        let promise = Size { faults: 0, ..size }.scenario(PROMISE);
+        let promise = Size { faults: 0, after: &[], ..size }.scenario(PROMISE);
         fs::write(path.join("promise.toml"), promise + "workload = [{ name = 'w' }]")?;
         sim(path, "test a.toml --update")?;
         fs::write(path.join("all.log"), sim(path, "run a.toml --log all")?)?;
