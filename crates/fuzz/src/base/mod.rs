@@ -6,7 +6,6 @@ pub(crate) mod dry_run;
 pub(crate) mod layout;
 pub(crate) mod membership;
 mod moved_slots;
-pub(crate) mod node_history;
 pub(crate) mod parsed_setup;
 pub(crate) mod procedure;
 pub(crate) mod promises;

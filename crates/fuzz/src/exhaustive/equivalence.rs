@@ -1,10 +1,10 @@
 //! Decides which nodes and shards a scenario can tell apart, other than by their settings.
 
 use crate::base::BaseScenario;
-use crate::base::node_history::NodeHistories;
 use crate::base::promises::{concerns_data, is_zero_check};
 use crate::base::script::LineRole;
 use crate::exhaustive::partial_cuts::NodeClass;
+use crate::trial::node_history::NodeHistories;
 use sim_analysis::domains::named_groups;
 use sim_analysis::equivalence::{self, first_occurrence_indices};
 use sim_core::{SLOTS, Slot, SlotSet};

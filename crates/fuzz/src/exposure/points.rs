@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use crate::base::layout::{Layout, LayoutSnapshot, LayoutWatch};
-use crate::base::node_history::NodeHistories;
 use crate::exhaustive::survival::SMALL_CLUSTER_NODES_MAX;
 use crate::exposure::procedure::Procedure;
 use crate::exposure::requests::{self, CliRequestInfo};
 use crate::exposure::targets::FaultTargets;
 use crate::trial::checkpoint::Checkpoint;
+use crate::trial::node_history::NodeHistories;
 use sim_core::{Span, Time};
 use sim_engine::{CliId, NodeNo, ProcessStatus, Simulation, World};
 use sim_runner::{Sampler, ScriptStatus};

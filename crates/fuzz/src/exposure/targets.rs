@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::base::layout::Layout;
-use crate::base::node_history::NodeHistories;
 use crate::campaign::exposure::ScriptFault;
 use crate::exhaustive::equivalence;
 use crate::exhaustive::representatives::Representatives;
 use crate::exhaustive::survival::SurvivalFault;
 use crate::exposure::procedure::Procedure;
+use crate::trial::node_history::NodeHistories;
 use sim_engine::NodeNo;
 
 /// The domains to lose at a point, besides those whose loss was fatal at the one before.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 
-use crate::base::node_history::NodeHistories;
+use crate::trial::node_history::NodeHistories;
 use crate::trial::promise::PromiseLog;
 use crate::trial::{
     LoggedTrial, SIMULATED_EVENTS, TrialObserver, build_logged_trial, check_all_promises,
