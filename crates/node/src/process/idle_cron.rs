@@ -1,8 +1,8 @@
 //! Skips the parts of a cron run that have nothing to do.
 //!
 //! A server runs its cron ten times a second, and most runs only increment a counter, even during a
-//! fault. A full run plans how long the clients and the storage stay idle. Until then, a run consists of
-//! `clusterCron`, and needs no tick if that has no effects either.
+//! fault. A full run plans how long the clients and the storage stay idle. Until then, only `clusterCron`
+//! runs, and the whole run is skipped if that has no effects either.
 
 use crate::Node;
 use crate::bus::Bus;
@@ -47,6 +47,7 @@ impl Node {
         if !self.needs_only_cluster_cron(now) {
             return false;
         }
+        // Snapshots also depend on these conditions.
         if self.bus.is_meet_scan_due(now)
             && !self.config.appendonly
             && self.server.storage.child.is_none()

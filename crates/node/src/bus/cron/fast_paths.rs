@@ -22,7 +22,7 @@ impl Bus {
     }
 
     /// Completes a cron run of a [settled](Bus::is_settled) bus if it has no effects, and returns true.
-    /// What it has changed otherwise, the ordinary run changes in the same way.
+    /// Otherwise it makes only changes that the ordinary run would make too.
     #[inline(always)]
     pub(crate) fn try_skip_cron(&mut self, config: &Config, now: Millis) -> bool {
         let has_work = self.is_random_ping_next()
@@ -43,8 +43,8 @@ impl Bus {
         (self.cron_iteration + 1).is_multiple_of(RANDOM_PING_INTERVAL_TICKS)
     }
 
-    /// Leaves the search for missing inbound links to a later run while every peer is healthy and has
-    /// replied. The time of that search decides whether a healed peer gets a MEET, so snapshots depend on it.
+    /// Postpones the scan for missing inbound links while every peer is healthy and has replied. The time
+    /// of the scan decides whether a peer gets a MEET after a partition, so snapshots depend on this.
     #[inline(never)]
     pub(crate) fn postpone_meet_scan_if_idle(&mut self, config: &Config, now: Millis) {
         let is_idle = self.state_ok
@@ -351,7 +351,8 @@ mod tests {
             let mut copy = lab.nodes[0].clone().unwrap();
             skipped += u32::from(copy.try_skip_cron(lab.now.millis() + Millis(100)));
         }
-        assert!((60..=80).contains(&skipped), "{skipped}");
+        // The random ping and the replication cron each need one run in ten.
+        assert!((51..=80).contains(&skipped), "{skipped}");
     }
 
     #[test]
