@@ -279,7 +279,7 @@ function readActivities() {
 test("a restart with 20 GB shows each stage at the time of its log line, however early the run ends", async (t) => {
   const page = await open(t, "about:blank");
   const restart = (name, wait) => pageOf(name, `${LARGE}\nscript.steps = ["after 1s restart 7000", "wait ${wait}"]`);
-  const { log } = await show(page, restart("restart", "15m"));
+  const { log } = await show(page, restart("restart", "16m"));
   const stages = await page.evaluate(readActivities);
   assert.deepEqual(
     stages.map(({ activity, stopped }) => [activity, stopped]),
@@ -290,6 +290,7 @@ test("a restart with 20 GB shows each stage at the time of its log line, however
       ["loading its data", "loading its data"],
       [null, null],
       ["receiving a full resync", null],
+      ["blocked", "blocked"],
       ["loading a full resync", "loading a full resync"],
       [null, null],
     ],
@@ -297,7 +298,10 @@ test("a restart with 20 GB shows each stage at the time of its log line, however
   for (const { activity, tag } of stages) assert.equal(tag, activity);
   assert.equal(stages[0].at, 1e6);
 
-  const lines = [[1, /^Saving the final RDB/], [2, /^DB saved on disk/], [4, /^DB loaded from disk/], [5, /^Full resync from/], [7, /Finished with success/]];
+  const lines = [
+    [1, /^Saving the final RDB/], [2, /^DB saved on disk/], [4, /^DB loaded from disk/], [5, /^Full resync from/],
+    [6, /Flushing old data/], [7, /Loading DB in memory/], [8, /Finished with success/],
+  ];
   for (const [stage, pattern] of lines) {
     const [at] = log.find(([, node, , text]) => node === 0 && pattern.test(text));
     assert.ok(Math.abs(at - stages[stage].at) < 50_000, `${pattern} is logged at ${at}, not at ${stages[stage].at}`);
