@@ -22,7 +22,7 @@ pub use crate::resp::{Args, Reply, args};
 pub use crate::rng::{
     NoiseFamily, RngPurpose, RngStream, Seed, SimdRng, SmallRngStream, SmoothNoise,
 };
-pub use crate::rules::version::Release;
+pub use crate::rules::release::Release;
 pub use crate::rules::{
     ByRelease, Defect, Defects, ResolvedVersion, Rule, Rules, Since, Timing, UnknownVersion,
     Version, majority,

@@ -6,16 +6,19 @@
 //! which is why the checks can detect the defect.
 
 mod defects;
+pub(crate) mod release;
 mod resolve;
+mod rule;
 mod since;
 mod timing;
-pub(crate) mod version;
+mod version;
 
 pub use crate::rules::defects::{Defect, Defects};
 pub use crate::rules::resolve::{ResolvedVersion, UnknownVersion};
+pub use crate::rules::rule::Rule;
 pub use crate::rules::since::{ByRelease, Since};
 pub use crate::rules::timing::{Timing, majority};
-pub use crate::rules::version::{Rule, Version};
+pub use crate::rules::version::Version;
 
 /// The version rules and injected defects in effect on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use thiserror::Error;
 
-use crate::rules::version::Release::{self, Redis, Valkey};
+use crate::rules::release::Release::{self, Redis, Valkey};
 use crate::rules::{Rule, Version};
 
 /// Redis Cluster first shipped in Redis 3.0.

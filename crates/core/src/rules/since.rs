@@ -10,7 +10,7 @@
 
 use std::fmt;
 
-use crate::rules::version::Release;
+use crate::rules::release::Release;
 
 type VersionNumber = (u8, u8);
 
