@@ -109,6 +109,13 @@ fn a_listed_redis_8_12_node_has_the_waiver() {
 }
 
 #[test]
+fn a_formed_cluster_names_the_reason_why_a_node_did_not_start() {
+    let scenario = text("8.12", "ping", "config.cluster-bus-port-protected-mode = true");
+    let reason = ["node 7000 did not start", "tls-cluster is disabled"];
+    Project::with(&[("a.toml", &scenario)]).sim("run a.toml").assert(2, &reason);
+}
+
+#[test]
 fn the_error_for_a_backported_directive_names_its_patch_releases() {
     let error = |tables| {
         let text = text("8.2.10", "ping", tables);

@@ -11,6 +11,7 @@ use crate::interpreter::{Backend, status_name};
 use crate::record::Ending;
 use sim_core::{Span, Time};
 use sim_engine::{Fault, FaultError, NEVER, NodeNo, ProcessStatus};
+use sim_scenario::ByteSpan;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::durations::human_readable;
 use sim_scenario::plan::PlannedStep;
@@ -328,11 +329,7 @@ impl dyn Backend<'_> + '_ {
                 }
                 (Task::Start, _) => self.start_unless_restarted(node)?,
                 (Task::AwaitPorts, ProcessStatus::Down) => {
-                    let message = format!("node {} did not start", self.plan().name(node));
-                    let reason = self.last_log_line(node);
-                    let hint = reason.contains("Failed listening").then(|| BIND_HINT.to_owned());
-                    let error = Diagnostic::new(message, self.script().span.clone(), reason);
-                    return Err(Halt::Failed(Ending::Impossible, error.maybe_hint(hint)));
+                    return Err(self.failed_start(node, self.script().span.clone()));
                 }
                 // After a move or a reboot, the backend starts the node without a call of `launch`.
                 (Task::AwaitPorts, _) if self.supervision().is_released(node) => {
@@ -343,6 +340,14 @@ impl dyn Backend<'_> + '_ {
             }
         }
         Ok(())
+    }
+
+    /// Returns the error for a server that has exited before it accepted clients.
+    pub(crate) fn failed_start(&self, node: NodeNo, span: ByteSpan) -> Halt {
+        let message = format!("node {} did not start", self.plan().name(node));
+        let reason = self.last_log_line(node);
+        let hint = reason.contains("Failed listening").then(|| BIND_HINT.to_owned());
+        Halt::Failed(Ending::Impossible, Diagnostic::new(message, span, reason).maybe_hint(hint))
     }
 
     /// Removes tasks of earlier steps, because the most recent step decides the fate of a process.

@@ -126,7 +126,7 @@ impl Runner<'_> {
 
     /// Returns the source span of the current step. While the cluster is starting, returns the span
     /// of the first step.
-    fn step_span(&self) -> ByteSpan {
+    pub(super) fn step_span(&self) -> ByteSpan {
         if self.script.span.is_empty()
             && let Some(first) = self.plan.steps.first()
         {

@@ -291,8 +291,12 @@ impl Runner<'_> {
         self.advance_until(NEVER, |simulation| {
             let runs = |node: NodeNo| simulation.world.status(node) == ProcessStatus::Running;
             while waiting.next_if(|&node| runs(node)).is_some() {}
-            waiting.peek().is_none()
+            waiting.peek().is_none_or(|&node| simulation.world.last_exit(node).is_some())
         })?;
+        if let Some(node) = waiting.next() {
+            let span = self.step_span();
+            return Err(self.interpreter().failed_start(node, span));
+        }
 
         let node_timeout = self.simulation.node_timeout();
         self.interpreter().wait_until_serving(node_timeout)?;
