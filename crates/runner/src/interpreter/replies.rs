@@ -309,8 +309,9 @@ fn info_field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
 
 /// Formats a reply as redis-cli does when its output is a pipe.
 pub(crate) fn text(reply: &Reply) -> String {
-    let mut text =
-        String::from_utf8(format::raw(reply)).unwrap_or_else(|bad| bad.into_utf8_lossy());
+    // The lossy conversion is several times slower, even for valid text.
+    let mut text = String::from_utf8(format::raw(reply))
+        .unwrap_or_else(|invalid| String::from_utf8_lossy(invalid.as_bytes()).into_owned());
     text.truncate(text.trim_end().len());
     text
 }
