@@ -500,7 +500,7 @@ impl<P: Program> World<P> {
         Ok(had_event)
     }
 
-    /// Moves the clock forward to `time`, by which no event is due.
+    /// Advances the clock to `time`. All events up to that time must have run.
     #[inline]
     fn advance_clock(&mut self, time: Time) {
         if time >= self.now {

@@ -58,6 +58,16 @@ pub(crate) fn findings(
     findings
 }
 
+/// Like [`findings`], for every failure and without progress.
+pub(crate) fn all_findings(
+    stats: &CampaignStats,
+    cache: &mut ShrinkCache,
+    shrink: &(dyn Fn(Seed, &Signature) -> ShrinkAttempt + Sync),
+    should_continue: &dyn Fn() -> bool,
+) -> Vec<Finding> {
+    findings(stats, cache, &|_| true, shrink, should_continue, &PhaseProgress::default())
+}
+
 /// Returns the findings that are already in `cache`, and whether they are all.
 pub(crate) fn cached_findings(
     stats: &CampaignStats,
@@ -65,17 +75,7 @@ pub(crate) fn cached_findings(
 ) -> (Vec<Finding>, bool) {
     let is_complete =
         selection::sample(stats, cache).iter().all(|case| cache.shrunk.contains_key(case));
-    (
-        findings(
-            stats,
-            cache,
-            &|_| true,
-            &|_, _| Err(Postponed),
-            &|| false,
-            &PhaseProgress::default(),
-        ),
-        is_complete,
-    )
+    (all_findings(stats, cache, &|_, _| Err(Postponed), &|| false), is_complete)
 }
 
 /// Returns false if some test case is left to shrink.

@@ -342,14 +342,7 @@ impl Campaign {
         should_continue: impl Fn() -> bool,
     ) -> Vec<Finding> {
         let shrink = |seed, target: &Signature| discard_if_cancelled(self.shrink(seed, target));
-        dedup::findings(
-            stats,
-            cache,
-            &|_| true,
-            &shrink,
-            &should_continue,
-            &PhaseProgress::default(),
-        )
+        dedup::all_findings(stats, cache, &shrink, &should_continue)
     }
 
     /// Returns the same findings as [`Campaign::findings`], but runs only the
@@ -362,13 +355,6 @@ impl Campaign {
     ) -> Vec<Finding> {
         let shrink =
             |seed, target: &Signature| discard_if_cancelled(self.shrink_and_classify(seed, target));
-        dedup::findings(
-            stats,
-            cache,
-            &|_| true,
-            &shrink,
-            &should_continue,
-            &PhaseProgress::default(),
-        )
+        dedup::all_findings(stats, cache, &shrink, &should_continue)
     }
 }

@@ -94,8 +94,8 @@ impl Campaign {
         self.base.as_ref().map_or(given.unwrap_or(DEFAULT_VERSION), |base| base.version(given))
     }
 
-    /// Returns the version that `plan` upgrades from or to, whichever is not the requested one. Both
-    /// versions of the user's own upgrade count as requested.
+    /// Returns the version that `plan` upgrades from or to, whichever is not the requested one. Returns
+    /// `None` if the user's script does the upgrade.
     fn other_version(&self, plan: &Plan) -> Option<&'static str> {
         let procedures = self.base.iter().filter(|base| base.has_procedure());
         let mut scripted =

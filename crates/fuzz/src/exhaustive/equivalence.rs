@@ -127,7 +127,7 @@ pub(super) fn node_classes(base: &BaseScenario, plan: &Plan, may_merge: bool) ->
     classes
 }
 
-/// Divides `classes` further by the place of each node.
+/// Refines `classes` by each node's zone and settings.
 pub(super) fn with_places(classes: &[NodeClass], plan: &Plan) -> Vec<usize> {
     let zones = named_groups(plan, GroupKind::Zone);
     let node_classes = equivalence::node_classes(plan);
@@ -139,7 +139,7 @@ pub(super) fn with_places(classes: &[NodeClass], plan: &Plan) -> Vec<usize> {
     first_occurrence_indices(&traits)
 }
 
-/// Divides `classes` further by what a procedure has done to each node so far, and by its `state`.
+/// Refines `classes` by each node's history and `state`.
 pub(crate) fn with_histories<S: PartialEq>(
     classes: &[usize],
     histories: &NodeHistories,

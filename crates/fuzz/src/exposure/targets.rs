@@ -11,7 +11,7 @@ use crate::exposure::procedure::Procedure;
 use crate::trial::node_history::NodeHistories;
 use sim_engine::NodeNo;
 
-/// The domains to lose at a point, besides those whose loss was fatal at the one before.
+/// The failure domains to test at a point. Those that were fatal at the previous point are always tested.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum FaultTargets {
     All,
@@ -56,7 +56,7 @@ impl FaultTargets {
         }
     }
 
-    /// Returns the nodes of the domain that is lost in place of the one with these.
+    /// Returns the domain that is tested in place of `domain`, which may be itself.
     pub(super) fn representative<'a>(&'a self, domain: &'a [NodeNo]) -> &'a [NodeNo] {
         let FaultTargets::Distinct(omitted) = self else { return domain };
         omitted.get(domain).map_or(domain, Vec::as_slice)

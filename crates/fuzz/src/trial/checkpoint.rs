@@ -55,7 +55,7 @@ impl Checkpoint {
         &self.run.simulation().world
     }
 
-    /// Returns a function that copies the histories as they are when it is called.
+    /// Returns a closure that takes a snapshot of this run's node histories.
     pub(crate) fn history_reader(&self) -> impl Fn() -> Option<NodeHistories> + use<> {
         let observer = Rc::clone(&self.observer);
         move || observer.borrow().histories.clone()

@@ -112,7 +112,7 @@ impl Bus {
         observe::cluster_state(self, ctx);
     }
 
-    /// Has the effect of `update_state` if that leaves the cluster down for the same reason, and returns true.
+    /// Re-evaluates the state. Returns true if the cluster is still down, for the same reason.
     #[inline(never)]
     pub(super) fn stays_down(&mut self, config: &Config, now: Millis) -> bool {
         if self.is_in_startup_delay(config, now) {

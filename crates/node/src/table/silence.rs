@@ -32,7 +32,7 @@ impl Table {
         self.silence = SilenceBound { start: now, node_timeout };
     }
 
-    /// Makes the cron check the peers from half a node timeout after `start`, at the latest.
+    /// Lowers the bound to `start`, if that is earlier.
     #[inline(always)]
     pub(crate) fn note_silence(&mut self, start: Millis) {
         self.silence.start = self.silence.start.min(start);
