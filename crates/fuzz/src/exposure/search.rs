@@ -157,7 +157,7 @@ impl<'a> ExposureSearch<'a> {
         let ExposureSearch { procedure, scan, .. } = *self;
         let plan = &procedure.plan;
         let numbered = Vec::from_iter(scan.points.iter().enumerate());
-        let mut base_run = Checkpoint::start(plan)?;
+        let mut base_run = Checkpoint::start_with_service(plan)?;
         for points in numbered.chunk_by(|(_, one), (_, other)| one.prefix == other.prefix) {
             let first = points[0].1;
             let prefix = &scan.prefixes[first.prefix];

@@ -37,9 +37,87 @@ pub(crate) fn ignores_successes(step: &Step) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::trial::{self, promise};
+    use crate::trial::{self, LoggedTrial, promise};
     use crate::{BaseScenario, Campaign, Profile, Signature};
+    use sim_analysis::trial::RunEnd;
     use sim_core::Seed;
+    use sim_runner::Ending;
+
+    const SERVED: &str = "expect slots are served";
+
+    /// Returns a test case as a search runs it, and as `sim run` does.
+    fn early_and_full(settings: &str, steps: &[&str]) -> [LoggedTrial; 2] {
+        let text = format!(
+            "cluster = {{ masters = 3, replicas-per-master = 1, formed = true, version = 'redis-7.2' }}
+            config.cluster-node-timeout = 1000
+            {settings}
+            script.steps = {:?}",
+            [steps, &["wait 2m", SERVED]].concat()
+        );
+        let plan = trial::read(&text).unwrap();
+        [trial::run_case_with_audit(&plan), trial::run_and_audit(&plan, &trial::full_run_options())]
+    }
+
+    #[test]
+    fn a_stuck_cluster_breaks_its_promise_without_a_full_run() {
+        let [early, full] = early_and_full("", &["kill 7000 7003"]);
+        assert!(early.result.violations.contains(&Signature::of_promise(SERVED)));
+        assert_eq!(full.summary.ending, Ending::Unexpected);
+        assert!(early.summary.stats.events * 4 < full.summary.stats.events);
+    }
+
+    #[test]
+    fn a_silent_outage_that_ends_breaks_no_promise() {
+        let [early, full] = early_and_full("", &["on 7000 client pause 60000 write"]);
+        assert_eq!([early.summary.ending, full.summary.ending], [Ending::Done; 2]);
+    }
+
+    #[test]
+    fn only_a_sync_that_can_succeed_is_awaited() {
+        const DATA: &str = "data.size = '1gb'";
+        let failover = ["kill 7000", "wait 5s", "start 7000"];
+
+        let [early, full] = early_and_full(DATA, &failover);
+        assert_eq!(early.final_state.unsynced_replicas, full.final_state.unsynced_replicas);
+        assert!(early.final_state.unsynced_replicas.is_empty());
+
+        let upgrade = [
+            "upgrade 7003 to redis-7.4",
+            "restart 7003",
+            "wait until 7003 master_link_status = up",
+        ];
+        let [early, full] = early_and_full(DATA, &[upgrade, failover].concat());
+        assert_eq!(early.final_state.unsynced_replicas, full.final_state.unsynced_replicas);
+        assert_eq!(early.final_state.unsynced_replicas.len(), 1);
+        assert!(early.summary.stats.events * 3 < full.summary.stats.events * 2);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn no_cluster_recovers_once_it_counts_as_stuck() {
+        let mut stuck = 0;
+        for (version, timeout) in [("6.2.3", 500), ("redis-8.10", 1_000), ("valkey-9.1", 2_000)] {
+            let text = format!(
+                "cluster = {{ masters = 3, replicas-per-master = 1, formed = true, version = '{version}' }}
+                config.cluster-node-timeout = {timeout}
+                script.steps = ['{SERVED}']"
+            );
+            let base = BaseScenario::of(trial::parse(&text).unwrap()).unwrap();
+            let campaign = Campaign { profile: Profile::default(), base: Some(base) };
+
+            for seed in 0..80 {
+                let plan = trial::load(&campaign.generate_case(Seed(seed))).unwrap();
+                let plan = promise::without_invariant_steps(&plan);
+                let early = trial::run_and_audit(&plan, &trial::early_exit_options());
+                if early.recovery.end == RunEnd::Stuck {
+                    let full = trial::run_and_audit(&plan, &trial::full_run_options());
+                    assert_eq!(early.summary.ending, full.summary.ending, "{version} {seed}");
+                    stuck += 1;
+                }
+            }
+        }
+        assert!(stuck >= 5, "{stuck}");
+    }
 
     #[test]
     #[ignore = "slow"]

@@ -45,7 +45,7 @@ use crate::trial::promise::{PromiseLog, failed_step, is_promise};
 use crate::trial::signature::Signature;
 use crate::trigger::EventLog;
 use sim_analysis::trace::{OutageRecorder, Trace};
-use sim_analysis::trial::Recovery;
+use sim_analysis::trial::{Recovery, RunEnd};
 use sim_core::{Ids, Time, Timing};
 use sim_engine::{
     Downtime, Fault, Invariant, NodeNo, Observer, RecordPayload, Report, Subscription,
@@ -194,10 +194,10 @@ fn check_all_promises(plan: &Plan, run: impl Fn(&Plan, &Options) -> LoggedTrial)
     let mut last_trial = None;
     let promises = broken_promises(plan, |plan| {
         let mut trial = run(plan, &early_exit_options());
-        // A cluster that seems to be stuck may still recover in the time that was skipped.
-        if failed_step(plan, &trial.summary)
-            .is_some_and(|failed| matches!(failed.step, Step::Expect(_)))
-        {
+        let fails_on_state = failed_step(plan, &trial.summary)
+            .is_some_and(|failed| matches!(failed.step, Step::Expect(_)));
+        // Unless the cluster is known to be stuck, it may still recover in the time that was skipped.
+        if fails_on_state && trial.recovery.end != RunEnd::Stuck {
             trial = run(plan, &full_run_options());
         }
         let summary = trial.summary.clone();

@@ -1,10 +1,11 @@
 //! Ends a run early once its outcome can no longer change.
 
+use crate::interpreter::ClusterView;
 use crate::options::Options;
 use crate::simulator::Runner;
-use crate::simulator::view::is_loading_or_syncing;
+use crate::simulator::view::{WorldView, is_loading_or_syncing};
 use sim_core::{Span, Time};
-use sim_engine::{InvariantChecker, ProcessStatus, WorkloadDriver};
+use sim_engine::{InvariantChecker, NodeNo, ProcessStatus, WorkloadDriver};
 use sim_node::clients::command::pauses_writes;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::PlannedStep;
@@ -231,13 +232,29 @@ impl Runner<'_> {
         }
     }
 
-    /// Returns true if a node is blocked, as by a save, or is loading or syncing.
+    /// Returns true if a node is blocked, as by a save, or is loading or syncing with some prospect of an end.
     fn is_moving_data(&self) -> bool {
         let world = &self.simulation.world;
         self.plan.roster.all().any(|node| {
             world.status(node) == ProcessStatus::Blocked
-                || world.node(node).is_some_and(is_loading_or_syncing)
+                || (world.node(node).is_some_and(is_loading_or_syncing)
+                    && !self.repeats_failed_sync(node))
         })
+    }
+
+    /// Returns true if a replica has failed to load its master's RDB, and the next one has the same format.
+    fn repeats_failed_sync(&self, node: NodeNo) -> bool {
+        let world = &self.simulation.world;
+        let view = WorldView(world);
+        let Some(replica) = world.node(node).filter(|it| it.replication.sync_failure.is_some())
+        else {
+            return false;
+        };
+
+        let Some(id) = view.myself(node).and_then(|myself| myself.master) else { return false };
+        let master = self.plan.roster.all().find(|&other| view.id(other) == Some(id));
+        let master = master.and_then(|master| world.node(master));
+        master.is_some_and(|master| !replica.config.accepts_rdb_of(&master.config))
     }
 
     fn any_node_pauses_writes(&self) -> bool {
