@@ -166,8 +166,13 @@ impl Campaign {
             if let Some(replay) =
                 promise::find_failing_run(&plan, target, &trial::full_run_options())
             {
-                let cause = causes::classify(&plan, target);
-                return Some(ShrunkCase { cause, ..unshrunk_case(&file, &replay.report?) });
+                let case = unshrunk_case(&file, &replay.report?);
+                let cause = if case.harm.is_down && self.layout_breaks_promise(target, seed) {
+                    causes::classify_unavoidable(&plan, target)
+                } else {
+                    causes::classify(&plan, target)
+                };
+                return Some(ShrunkCase { cause, ..case });
             }
         }
         None
@@ -237,12 +242,17 @@ impl Campaign {
         failure: &Signature,
         seed: Seed,
     ) -> bool {
+        let is_stuck = stats.case_results.get(&seed.0).is_some_and(SurvivalCaseResult::is_stuck);
+        is_stuck && self.layout_breaks_promise(failure, seed)
+    }
+
+    /// Returns true if the loss of a test case leaves too few nodes for the promise of `failure`.
+    fn layout_breaks_promise(&self, failure: &Signature, seed: Seed) -> bool {
         let (Some(survival), Some(base)) = (self.profile.survival(), &self.base) else {
             return false;
         };
         let loss = survival.loss(seed);
-        let is_stuck = stats.case_results.get(&seed.0).is_some_and(SurvivalCaseResult::is_stuck);
-        if !is_stuck || !loss.kind.loses_domain() {
+        if !loss.kind.loses_domain() {
             return false;
         }
 

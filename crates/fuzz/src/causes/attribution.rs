@@ -80,6 +80,14 @@ pub(crate) fn classify_with(plan: &Plan, target: &Signature, insight: Insight) -
     confirmed.map_or(ViolationCause::Unknown, |confirmed| confirmed.cause)
 }
 
+/// Like [`classify`], for a violation that no change to the servers can end. It can only resemble a
+/// weakness.
+pub(crate) fn classify_unavoidable(plan: &Plan, target: &Signature) -> ViolationCause {
+    let run = FailingRun::find(plan, target);
+    let issue = run.and_then(|run| run.closest_unrefuted_suspect(|_| true));
+    issue.map_or(ViolationCause::Unknown, ViolationCause::KnownIssue)
+}
+
 /// The part that a test case's planted bugs have in its violation.
 pub(super) enum DefectRole {
     Required(ConfirmedCause),

@@ -17,7 +17,9 @@ pub(crate) mod triage;
 
 use std::fmt;
 
-pub(crate) use crate::causes::attribution::{TestedChange, classify, classify_with};
+pub(crate) use crate::causes::attribution::{
+    TestedChange, classify, classify_unavoidable, classify_with,
+};
 pub use crate::causes::evidence::{EvidenceDepth, ExperimentResults};
 pub use crate::causes::fix_effect::{FixEffect, fix_effect};
 use crate::causes::known::KnownIssue;
