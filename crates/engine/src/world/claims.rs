@@ -38,6 +38,13 @@ pub struct Claimant<'w> {
     pub priority: ClaimPriority,
 }
 
+impl Claimant<'_> {
+    #[must_use]
+    pub fn has_slots(&self) -> bool {
+        self.bus.table.peer(self.bus.myself).slot_count > 0
+    }
+}
+
 impl<'w> Claimant<'w> {
     fn shared_slots(self) -> &'w Arc<SlotSet> {
         &self.bus.table.peer(self.bus.myself).slots

@@ -51,8 +51,10 @@ pub(super) struct CopySampler {
     last_sample: Time,
     /// The time of the last change that must not wait for the next period.
     changed_at: Option<Time>,
+    /// True after a change that the positions and the layout need not show.
+    is_stale: bool,
     positions: Vec<DatasetPosition>,
-    masters: Vec<NodeNo>,
+    layout: Option<ShardLayout>,
     /// The changes of each write's state, by the index of the write.
     states: Vec<Vec<(Time, WriteState)>>,
 }
@@ -64,6 +66,7 @@ impl CopySampler {
             self.states.resize_with(index + 1, Vec::new);
         }
         self.changed_at = Some(at);
+        self.is_stale = true;
         self.followed.push_back(FollowedWrite { index, applied, slot });
         if self.followed.len() > WRITES_MAX
             && let Some(oldest) = self.followed.pop_front()
@@ -73,21 +76,22 @@ impl CopySampler {
     }
 
     pub(super) fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
-        if matches!(
-            payload,
+        match payload {
+            // A node reports its dataset with each of its effects, and rarely has a new one.
+            RecordPayload::Traffic(TrafficRecord::Dataset(..)) => {}
             RecordPayload::Exited { .. }
-                | RecordPayload::Crashed { .. }
-                | RecordPayload::Fault(_)
-                | RecordPayload::Traffic(TrafficRecord::Dataset(..))
-                | RecordPayload::Notice {
-                    notice: Notice::Promoted { .. }
-                        | Notice::AdminCommandSucceeded(_)
-                        | Notice::SlotsImported { .. },
-                    ..
-                }
-        ) {
-            self.changed_at = Some(at);
+            | RecordPayload::Crashed { .. }
+            | RecordPayload::Fault(_)
+            | RecordPayload::Notice {
+                notice:
+                    Notice::Promoted { .. }
+                    | Notice::AdminCommandSucceeded(_)
+                    | Notice::SlotsImported { .. },
+                ..
+            } => self.is_stale = true,
+            _ => return,
         }
+        self.changed_at = Some(at);
     }
 
     pub(super) fn is_needed(&self) -> bool {
@@ -110,9 +114,11 @@ impl CopySampler {
 
         let layout = ShardLayout::of(world);
         let positions = positions(world, histories);
-        if changed_at.is_none() && positions == self.positions && layout.masters == self.masters {
+        let is_stale = std::mem::take(&mut self.is_stale);
+        if !is_stale && positions == self.positions && self.layout.as_ref() == Some(&layout) {
             return Vec::new();
         }
+        let has_new_masters = self.layout.as_ref().is_none_or(|old| old.masters != layout.masters);
 
         let at = changed_at.unwrap_or(world.now());
         let mut doubtful = Vec::new();
@@ -128,7 +134,7 @@ impl CopySampler {
 
             let states = &mut self.states[write.index];
             let has_changed = states.last().is_none_or(|(_, last)| *last != state);
-            let is_news = has_changed || layout.masters != self.masters;
+            let is_news = has_changed || has_new_masters;
             if is_news && !matches!(state, WriteState::Held(_)) {
                 doubtful.push(DoubtfulWrite { index: write.index, since: at });
             }
@@ -137,7 +143,7 @@ impl CopySampler {
             }
         }
         self.positions = positions;
-        self.masters = layout.masters;
+        self.layout = Some(layout);
         doubtful
     }
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use sim_core::{NodeIx, Owners, SLOTS, SharedSort, Slot};
-use sim_engine::{NodeNo, ProcessStatus, World, slot_owners};
+use sim_engine::{Claimant, NodeNo, ProcessStatus, World, slot_owners};
 use sim_node::Bus;
 
 /// A snapshot of the masters and their slots.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardLayout {
     /// The masters that have a process and own slots in their own view, by ascending config epoch.
     pub masters: Vec<NodeNo>,
@@ -40,7 +40,7 @@ impl ShardLayout {
     pub fn of(world: &World) -> ShardLayout {
         let (mut claimants, starting): (Vec<_>, Vec<_>) = world
             .claimants()
-            .filter(|master| !master.slots.is_empty())
+            .filter(Claimant::has_slots)
             .partition(|master| master.server.dataset_state().is_serving);
         claimants.shared_sort_by_key(|master| master.priority);
 
