@@ -14,17 +14,19 @@ const PERIOD_MS: i64 = 100;
 
 /// Total and recent network traffic since startup or CONFIG RESETSTAT.
 ///
-/// Sampling is lazy. A sample is only recorded when there is traffic, and idle periods are filled
-/// in with zeros afterwards.
+/// Sampling is lazy. Only the periods that have traffic are recorded, once the next such period begins.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Traffic {
     pub(crate) input: u64,
     pub(crate) output: u64,
-    /// The totals at the start of the current sample.
-    sample_start_totals: Totals,
+    /// The start of the current period.
     sampled_at: Millis,
-    samples: [Totals; SAMPLES],
-    next: usize,
+    /// The number of periods before the current one.
+    period: u64,
+    /// A ring of the latest periods with traffic, each with the totals at its start.
+    starts: [(u64, Totals); SAMPLES + 1],
+    /// The index of the current period in `starts`.
+    latest: usize,
 }
 
 /// Counts of commands, input bytes and output bytes, in that order.
@@ -36,45 +38,36 @@ impl Traffic {
         Traffic { sampled_at: now, ..Traffic::default() }
     }
 
-    /// Records a sample for each sampling period that has ended. `commands` is the total number of
-    /// commands processed.
+    /// Begins a new period if the current one has ended. `commands` is the total number of commands
+    /// processed.
     #[inline]
     fn record_elapsed_samples(&mut self, now: Millis, commands: u64) {
         if !(0..PERIOD_MS).contains(&(now - self.sampled_at).0) {
-            self.end_samples(now, commands);
+            self.begin_period(now, commands);
         }
     }
 
-    fn end_samples(&mut self, now: Millis, commands: u64) {
-        let elapsed = (now - self.sampled_at).0;
-        let totals = [commands, self.input, self.output];
-        let periods_per_second = 1_000 / PERIOD_MS as u64;
-        let rates = std::array::from_fn(|kind| {
-            totals[kind].saturating_sub(self.sample_start_totals[kind]) * periods_per_second
-        });
-        self.end_sample(rates);
+    fn begin_period(&mut self, now: Millis, commands: u64) {
+        // A clock that has been set back ends one period.
+        let elapsed = (now - self.sampled_at).0.max(0);
+        self.period += (elapsed / PERIOD_MS).max(1).unsigned_abs();
+        self.sampled_at = Millis(now.0 - elapsed % PERIOD_MS);
 
-        // Any traffic since the last call went into the first sample. Fill the rest with zeros.
-        let periods = usize::try_from(elapsed / PERIOD_MS).unwrap_or(1);
-        for _ in 1..periods.min(SAMPLES + 1) {
-            self.end_sample(Totals::default());
-        }
-
-        self.sample_start_totals = totals;
-        self.sampled_at = Millis(now.0 - elapsed.max(0) % PERIOD_MS);
-    }
-
-    fn end_sample(&mut self, sample: Totals) {
-        self.samples[self.next] = sample;
-        self.next = (self.next + 1) % SAMPLES;
+        self.latest = (self.latest + 1) % self.starts.len();
+        self.starts[self.latest] = (self.period, [commands, self.input, self.output]);
     }
 
     /// Returns commands, input bytes and output bytes per second.
     #[must_use]
     pub(crate) fn rates(&self) -> Totals {
+        let (_, after) = self.starts[self.latest];
+        let sampled =
+            self.starts.iter().filter(|(period, _)| period + SAMPLES as u64 >= self.period);
+        let (_, before) = sampled.min().unwrap_or(&self.starts[self.latest]);
+
+        let periods_per_second = 1_000 / PERIOD_MS as u64;
         std::array::from_fn(|kind| {
-            let sum: u64 = self.samples.iter().map(|sample| sample[kind]).sum();
-            sum / SAMPLES as u64
+            after[kind].saturating_sub(before[kind]) * periods_per_second / SAMPLES as u64
         })
     }
 }
@@ -190,6 +183,25 @@ mod tests {
         assert_eq!(rate(&mut lab, "total_net_output_bytes"), "5", "the OK of RESETSTAT");
         let request_len = "*2\r\n$4\r\nINFO\r\n$5\r\nstats\r\n".len();
         assert_eq!(rate(&mut lab, "total_net_input_bytes"), (2 * request_len).to_string());
+    }
+
+    #[test]
+    fn rates_cover_the_16_periods_before_the_current_one() {
+        let mut traffic = Traffic::starting_at(Millis(0));
+        let mut bytes_by_period = [0; 400];
+        let gaps = [0, 30, 70, 100, 100, 250, 10, 1_500, 100, 1_700, 90].into_iter().cycle();
+
+        let mut now = 0;
+        for (bytes, gap) in (1..80).zip(gaps) {
+            now += gap;
+            traffic.record_elapsed_samples(Millis(now), 0);
+            traffic.input += bytes;
+
+            let period = (now / PERIOD_MS) as usize;
+            bytes_by_period[period] += bytes;
+            let recent: u64 = bytes_by_period[period.saturating_sub(16)..period].iter().sum();
+            assert_eq!(traffic.rates()[1], recent * 10 / 16, "at {now} ms");
+        }
     }
 
     #[test]

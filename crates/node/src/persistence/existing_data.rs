@@ -31,7 +31,7 @@ impl Node {
     /// Sets the write rate, and the size of the dataset in memory and in the files. A master without
     /// slots has no dataset.
     pub fn set_data(&mut self, ballast: Ballast, writes: WriteLoad) {
-        self.process.host.writes = writes;
+        self.set_background_writes(writes);
         let is_spare =
             self.cluster().is_some_and(|bus| bus.is_master() && !bus.owns_slots(bus.myself));
         if is_spare {

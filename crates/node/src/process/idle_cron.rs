@@ -172,7 +172,7 @@ impl Node {
         self.process.idle_cron.needs_recheck = false;
     }
 
-    fn is_idle(&self) -> bool {
+    fn is_idle(&mut self) -> bool {
         self.clients.is_idle()
             && (self.config.idle_timeout == 0 || self.clients.is_empty())
             && self.slot_migration.is_idle()

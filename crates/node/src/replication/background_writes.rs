@@ -3,6 +3,8 @@
 //! They change no key. A master adds their bytes to its stream, where they advance the offsets, push
 //! older commands out of the backlog, and fill the output buffers of replicas that are syncing.
 
+use std::sync::Arc;
+
 use crate::Node;
 use crate::effect::Ctx;
 use crate::persistence::write_load::{SlotWrites, WriteLoad};
@@ -16,12 +18,25 @@ const BATCHES_PER_BACKLOG: u64 = 10;
 const LONGEST_BATCH: Millis = Millis(1_500);
 
 impl Node {
-    fn background_writes(&self) -> SlotWrites {
-        self.process.host.writes.of_slots(&self.bus.table.peer(self.bus.myself).slots)
+    fn background_writes(&mut self) -> SlotWrites {
+        let slots = &self.bus.table.peer(self.bus.myself).slots;
+        match &self.replication.background_rate {
+            Some((measured, rate)) if Arc::ptr_eq(measured, slots) => *rate,
+            _ => {
+                let rate = self.process.host.writes.of_slots(slots);
+                self.replication.background_rate = Some((Arc::clone(slots), rate));
+                rate
+            }
+        }
+    }
+
+    pub(crate) fn set_background_writes(&mut self, writes: WriteLoad) {
+        self.process.host.writes = writes;
+        self.replication.background_rate = None;
     }
 
     /// Returns true if one batch a second, from the replication cron, would be too coarse.
-    pub(crate) fn has_frequent_background_writes(&self) -> bool {
+    pub(crate) fn has_frequent_background_writes(&mut self) -> bool {
         self.process.host.writes != WriteLoad::default()
             && self.replication.master.is_none()
             && self.background_writes().total > self.config.repl_backlog_size / BATCHES_PER_BACKLOG

@@ -10,7 +10,7 @@ use crate::Node;
 use crate::clients::client::Registration;
 use crate::clients::command::propagate::MultiState;
 use crate::clients::command::{
-    self, BAD_PASSWORD, DEFAULT_USER, LOADING, NO_PASSWORD_CONFIGURED, NOT_AUTHENTICATED,
+    self, BAD_PASSWORD, DEFAULT_USER, LOADING, NO_PASSWORD_CONFIGURED, NOT_AUTHENTICATED, Spec,
 };
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::Replication;
@@ -173,6 +173,23 @@ impl Replication {
     }
 }
 
+/// Returns the command if `message` is one from a replica.
+pub(super) fn command_of(message: &ReplMessage) -> Option<&'static Spec> {
+    Some(match message {
+        ReplMessage::Ping => const { command::expect_command("ping") },
+        ReplMessage::Auth(..) => const { command::expect_command("auth") },
+        ReplMessage::ListeningPort(_)
+        | ReplMessage::Address(_)
+        | ReplMessage::Capabilities
+        | ReplMessage::CapabilitiesAndMasterId(_)
+        | ReplMessage::CapabilitiesAndVersion(..)
+        | ReplMessage::Ack(_)
+        | ReplMessage::AckAndFsync(..) => const { command::expect_command("replconf") },
+        ReplMessage::Psync(_) => const { command::expect_command("psync") },
+        _ => return None,
+    })
+}
+
 fn needs_auth(message: &ReplMessage) -> bool {
     !matches!(
         message,
@@ -274,10 +291,10 @@ impl Node {
         let is_ping = matches!(message, ReplMessage::Ping);
         let refused_while_loading = (is_ping || is_psync) && self.is_loading();
 
-        if let Some(name) = message.command() {
+        if let Some(spec) = command_of(message) {
             let will_fail = refused_while_loading || (is_psync && self.replication.lacks_master());
-            self.count_command(ctx, command::expect_command(name), will_fail);
-            self.replication.note_command(link, name);
+            self.count_command(ctx, spec, will_fail);
+            self.replication.note_command(link, spec.name);
         }
 
         if refused_while_loading {

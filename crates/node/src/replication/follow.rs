@@ -46,9 +46,9 @@ struct ReceivedCommand {
 impl ReceivedCommand {
     fn new(command: StreamCommand) -> ReceivedCommand {
         let spec = match &command {
-            StreamCommand::Ping => Some(command::expect_command("ping")),
-            StreamCommand::Select => Some(command::expect_command("select")),
-            StreamCommand::GetAck => Some(command::expect_command("replconf")),
+            StreamCommand::Ping => Some(const { command::expect_command("ping") }),
+            StreamCommand::Select => Some(const { command::expect_command("select") }),
+            StreamCommand::GetAck => Some(const { command::expect_command("replconf") }),
             StreamCommand::Background(_) | StreamCommand::RemoveShare(_) => None,
             StreamCommand::Write(write) => command::spec_of(write.args()),
         };

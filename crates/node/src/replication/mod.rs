@@ -42,12 +42,14 @@ pub(crate) mod upstream;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::bus::ReplicationStatus;
 use crate::clients::client::Registration;
 use crate::clients::command::propagate::MultiState;
 use crate::effect::LinkId;
 use crate::effect::notice::SyncFailure;
+use crate::persistence::write_load::SlotWrites;
 use crate::replication::download::FinishedDownload;
 use crate::replication::downstream::Replica;
 use crate::replication::follow::StreamBuffer;
@@ -56,7 +58,7 @@ use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::stream::DisklessSync;
 use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::{ReplicationPosition, StreamCommand};
-use sim_core::{Endpoint, Millis, RngStream};
+use sim_core::{Endpoint, Millis, RngStream, SlotSet};
 use sim_store::keys::{Footprint, MemoryUsage};
 
 /// A node's replication state.
@@ -94,6 +96,8 @@ pub struct Replication {
     pub(crate) last_feed_time: i64,
     /// The time up to which background writes have been accounted for.
     last_background_write: Option<Millis>,
+    /// The rate of those writes, and the slots for which it has been computed.
+    background_rate: Option<(Arc<SlotSet>, SlotWrites)>,
     /// The stream that has arrived during the transfer of an RDB on its own channel.
     early_stream: Vec<StreamCommand>,
     /// The diskless sync in progress, if any.
@@ -141,6 +145,7 @@ impl Replication {
             download: None,
             last_feed_time: 0,
             last_background_write: None,
+            background_rate: None,
             early_stream: Vec::new(),
             streaming: None,
             down_since: 0,

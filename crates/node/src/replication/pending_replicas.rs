@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::clients::client::Registration;
-use crate::clients::command;
 use crate::clients::command::DEFAULT_USER;
 use crate::effect::{Ctx, LinkEnd, LinkId};
 use crate::replication::Replication;
+use crate::replication::downstream::command_of;
 use crate::wire::replication::ReplMessage;
 use sim_core::Release;
 
@@ -93,12 +93,10 @@ impl Node {
         while let Some(pending_replica) = self.replication.pending_replicas.get_mut(&link)
             && let Some(message) = pending_replica.postponed.pop_front()
         {
-            if let Some(name) = message.command() {
-                pending_replica.registration.last_command = name;
+            if let Some(spec) = command_of(&message) {
+                pending_replica.registration.last_command = spec.name;
                 // The `LOADING` check takes precedence over a pause.
-                if !self.is_loading()
-                    && self.is_paused_for(link, command::expect_command(name).flags)
-                {
+                if !self.is_loading() && self.is_paused_for(link, spec.flags) {
                     self.requeue_paused(link, message);
                     return;
                 }

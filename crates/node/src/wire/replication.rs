@@ -139,24 +139,6 @@ impl Write {
 }
 
 impl ReplMessage {
-    /// Returns the command name if this is a command from a replica.
-    #[must_use]
-    pub(crate) fn command(&self) -> Option<&'static str> {
-        match self {
-            ReplMessage::Ping => Some("ping"),
-            ReplMessage::Auth(..) => Some("auth"),
-            ReplMessage::ListeningPort(_)
-            | ReplMessage::Address(_)
-            | ReplMessage::Capabilities
-            | ReplMessage::CapabilitiesAndMasterId(_)
-            | ReplMessage::CapabilitiesAndVersion(..)
-            | ReplMessage::Ack(_)
-            | ReplMessage::AckAndFsync(..) => Some("replconf"),
-            ReplMessage::Psync(_) => Some("psync"),
-            _ => None,
-        }
-    }
-
     /// Returns the length on the wire in bytes.
     #[must_use]
     pub fn wire_bytes(&self) -> u64 {

@@ -623,14 +623,13 @@ impl Plan {
     /// Returns the distinct server versions in node order, such as `Redis 7.0.15 and Valkey 9.1.2`.
     #[must_use]
     pub fn servers(&self) -> String {
-        let mut titles: Vec<String> = Vec::new();
+        let mut versions: Vec<Version> = Vec::new();
         for node in &self.nodes {
-            let title = node.config.version.title();
-            if !titles.contains(&title) {
-                titles.push(title);
+            if !versions.contains(&node.config.version) {
+                versions.push(node.config.version);
             }
         }
-        titles.join(" and ")
+        Vec::from_iter(versions.into_iter().map(Version::title)).join(" and ")
     }
 
     /// Returns the cluster members that are down when the run starts.

@@ -70,7 +70,7 @@ impl RedisCli {
     /// Returns true for an interactive session, which has neither a command nor `--cluster`.
     #[must_use]
     pub fn is_session(&self) -> bool {
-        !self.is_cluster_manager() && self.command().is_empty()
+        self.command().is_empty() && !self.is_cluster_manager()
     }
 
     /// Returns true if redis-cli reads the command's last argument from standard input (`-x`).

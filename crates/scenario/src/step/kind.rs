@@ -58,13 +58,14 @@ impl StepKind {
     /// Returns the kind of a Redis command.
     #[must_use]
     pub fn of_command(words: &[String]) -> StepKind {
-        let word = |index: usize| words.get(index).map(|word| word.to_ascii_lowercase());
-        let [name, subcommand, argument] = [0, 1, 2].map(|index| word(index).unwrap_or_default());
+        let Some(spec) = spec_of(words) else { return StepKind::Query };
+        let subcommand = words.get(1).map(|word| word.to_ascii_lowercase()).unwrap_or_default();
+        let is_status = words.get(2).is_some_and(|word| word.eq_ignore_ascii_case("status"));
 
-        let operation = match (name.as_str(), subcommand.as_str()) {
+        let operation = match (spec.name, subcommand.as_str()) {
             ("debug", "sleep" | "segfault" | "assert" | "panic" | "oom") => return StepKind::Fault,
-            ("cluster", "migration") if argument == "status" => return StepKind::Query,
-            _ if is_query(&args(words.iter().cloned())) => return StepKind::Query,
+            ("cluster", "migration") if is_status => return StepKind::Query,
+            _ if is_query(words) => return StepKind::Query,
 
             ("cluster", "meet") => Operation::AddNode,
             ("cluster", "forget") => Operation::Forget,
@@ -165,7 +166,7 @@ impl Step {
     /// Returns true if this step sends a command that names a key.
     #[must_use]
     pub fn uses_key(&self) -> bool {
-        let mut specs = self.commands().into_iter().filter_map(|words| spec_of(&args(words)));
+        let mut specs = self.commands().into_iter().filter_map(|words| spec_of(&words));
         specs.any(|spec| spec.keys.first != 0)
     }
 

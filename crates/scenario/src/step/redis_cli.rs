@@ -219,8 +219,8 @@ pub(crate) fn check_name(name: &str, span: ByteSpan) -> Result<(), Diagnostic> {
         };
         return Err(Diagnostic::new(message, span, "redis-cli would never return").hint(hint));
     }
-    let is_known = command::names().any(|known| known.eq_ignore_ascii_case(name));
-    if is_known && !command::is_modelled(name) {
+    let is_known = || command::names().any(|known| known.eq_ignore_ascii_case(name));
+    if !command::is_modelled(name) && is_known() {
         return Err(not_modelled_error(name, span));
     }
     Ok(())

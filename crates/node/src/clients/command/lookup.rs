@@ -32,16 +32,30 @@ static INDEX: NameIndex = {
 
 /// Looks up a name in the command table, ignoring case. Also finds `NameOnly` entries.
 #[inline]
-pub(super) fn find_entry(name: &[u8]) -> Option<&'static Spec> {
-    let letter = name.first()?.to_ascii_lowercase().checked_sub(b'a')?;
-    let mut at = usize::from(*INDEX.first.get(usize::from(letter))?.get(name.len())?);
-    loop {
-        let spec = COMMANDS.get(at)?;
-        if spec.name.bytes().zip(name).all(|(known, given)| known == given.to_ascii_lowercase()) {
-            return Some(spec);
-        }
-        at = usize::from(INDEX.next[at]);
+pub(super) const fn find_entry(name: &[u8]) -> Option<&'static Spec> {
+    let [first @ (b'a'..=b'z' | b'A'..=b'Z'), ..] = name else { return None };
+    if name.len() > LONGEST_NAME {
+        return None;
     }
+
+    let mut at = INDEX.first[(first.to_ascii_lowercase() - b'a') as usize][name.len()] as usize;
+    while at < COMMANDS.len() {
+        if is_name_of(&COMMANDS[at], name) {
+            return Some(&COMMANDS[at]);
+        }
+        at = INDEX.next[at] as usize;
+    }
+    None
+}
+
+/// Compares a command with a name from its bucket, which has the same length and first letter.
+#[inline]
+const fn is_name_of(spec: &Spec, name: &[u8]) -> bool {
+    let mut index = name.len() - 1;
+    while index > 0 && spec.name.as_bytes()[index] == name[index].to_ascii_lowercase() {
+        index -= 1;
+    }
+    index == 0
 }
 
 /// Looks up a command by name, ignoring case and regardless of release. `NameOnly` entries are
@@ -56,13 +70,13 @@ pub(super) fn find_in(name: &[u8], release: Release) -> Option<&'static Spec> {
 }
 
 /// Returns the command that `args` invokes.
-pub fn spec_of(args: &[Vec<u8>]) -> Option<&'static Spec> {
-    find(args.first()?)
+pub fn spec_of<W: AsRef<[u8]>>(args: &[W]) -> Option<&'static Spec> {
+    find(args.first()?.as_ref())
 }
 
 /// Returns the command for a name that is known to be in the table.
-pub(crate) fn expect_command(name: &str) -> &'static Spec {
-    find(name.as_bytes()).expect("the name is in the command table")
+pub(crate) const fn expect_command(name: &str) -> &'static Spec {
+    find_entry(name.as_bytes()).expect("the name is in the command table")
 }
 
 /// Returns the commands in the order in which they are listed. Redis 6.2 commands come before newer
@@ -129,13 +143,13 @@ pub fn has_valid_arity(args: &[Vec<u8>]) -> bool {
 
 /// Returns true if a command has no side effects beyond its own connection.
 #[must_use]
-pub fn is_query(args: &[Vec<u8>]) -> bool {
+pub fn is_query<W: AsRef<[u8]>>(args: &[W]) -> bool {
     let Some(spec) = spec_of(args) else { return true };
     if spec.flags.any(CommandFlags::READONLY | CommandFlags::QUERY) {
         return true;
     }
     let Some(subcommand) = args.get(1) else { return false };
-    spec.queries.iter().any(|query| subcommand.eq_ignore_ascii_case(query.as_bytes()))
+    spec.queries.iter().any(|query| subcommand.as_ref().eq_ignore_ascii_case(query.as_bytes()))
 }
 
 #[cfg(test)]

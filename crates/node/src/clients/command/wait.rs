@@ -69,7 +69,8 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
     }
 
     let now = ctx.now.millis();
-    for link in std::mem::take(&mut node.clients.blocked_order) {
+    let mut waiting = std::mem::take(&mut node.clients.blocked_order);
+    for link in waiting.drain(..) {
         let Some(client) = node.clients.get(link) else {
             // A replication link has no client state.
             node.resume_replication_link(ctx, link);
@@ -88,6 +89,10 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
             complete_blocked_command(node, link, block, ctx);
         }
         process_pending(node, link, ctx);
+    }
+    // A client that follows each write with WAIT would otherwise allocate the list each time.
+    if node.clients.blocked_order.is_empty() {
+        node.clients.blocked_order = waiting;
     }
 }
 
