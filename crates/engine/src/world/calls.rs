@@ -112,6 +112,7 @@ impl<P: Program> World<P> {
 
         let input = ProcessInput::CallDone(Box::new(CallResult { replies, error }));
         running.inbox.push_front(PendingInput { id: self.current_event, cause: self.cause, input });
+        running.leading_bus_inputs = 0;
         self.report_stall_end(node);
         self.wake(node);
     }

@@ -103,7 +103,7 @@ impl<P: Program> World<P> {
                 running.tick_overdue = false;
                 self.tick(node);
             } else if let Some(index) = readable_index {
-                let pending = running.inbox.remove(index).expect("the index is in the inbox");
+                let pending = running.take_input(index);
                 running.stop_reading();
                 self.deliver_queued(node, pending);
             } else if running.before_sleep_pending {

@@ -1,39 +1,55 @@
 //! Input handling while a process loads a dataset. The process is blocked during loading, but it
 //! occasionally polls for input and may do a blocking read on one connection (15.37).
 
+use std::ops::Range;
+
 use crate::network::message::LinkKind;
 use crate::network::{Network, NodeNo};
 use crate::world::event::ProcessTimer;
-use crate::world::machine::{BusyState, ProcessInput, RunningProcess};
+use crate::world::machine::{BusyState, PendingInput, ProcessInput, RunningProcess};
 use crate::world::{Program, World};
 use sim_core::Span;
 use sim_node::LinkId;
 
 impl<P: Program> RunningProcess<P> {
     /// Returns the inbox index of the next input that the process can accept now.
-    pub(super) fn next_to_read(&self, network: &Network) -> Option<usize> {
+    pub(super) fn next_to_read(&mut self, network: &Network) -> Option<usize> {
         if self.inbox.is_empty() {
             return None;
         }
         if self.is_blocked() {
-            // The inbox can hold thousands of packets, so avoid searching it after each of them.
             if !self.load_step_due && !matches!(self.busy, BusyState::Reading { .. }) {
                 return None;
             }
-            return self
-                .inbox
-                .iter()
-                .position(|pending| self.accepts_while_blocked(&pending.input));
+            let mut candidates = self.skip_bus_traffic(network);
+            return candidates.find(|&index| self.accepts_while_blocked(&self.inbox[index].input));
         }
         if self.program.serves_bus_while_loading() {
             return Some(0);
         }
 
         // The process does not handle bus traffic yet, so that traffic stays in the inbox.
-        self.inbox.iter().position(|pending| match pending.input.link() {
-            Some(link) => !matches!(network.connection(link).kind, LinkKind::Bus(_)),
-            None => true,
-        })
+        self.skip_bus_traffic(network).next()
+    }
+
+    /// Returns the inbox indices from the first input that is not bus traffic. A long load can leave
+    /// thousands of packets before it, so the search goes on where the last one has ended.
+    fn skip_bus_traffic(&mut self, network: &Network) -> Range<usize> {
+        let is_bus = |link| matches!(network.connection(link).kind, LinkKind::Bus(_));
+        let is_bus_input = |pending: &&PendingInput| pending.input.link().is_some_and(is_bus);
+        let unseen = self.inbox.range(self.leading_bus_inputs..);
+        self.leading_bus_inputs += unseen.take_while(is_bus_input).count();
+
+        debug_assert_eq!(
+            self.leading_bus_inputs,
+            self.inbox.iter().take_while(is_bus_input).count()
+        );
+        self.leading_bus_inputs..self.inbox.len()
+    }
+
+    pub(super) fn take_input(&mut self, index: usize) -> PendingInput {
+        self.leading_bus_inputs -= usize::from(index < self.leading_bus_inputs);
+        self.inbox.remove(index).expect("the index is in the inbox")
     }
 
     /// Ends a blocking read, if one is in progress.

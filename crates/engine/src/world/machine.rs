@@ -68,6 +68,8 @@ pub(crate) struct RunningProcess<P> {
     pub(crate) deferred: Vec<Effect>,
     /// The inputs waiting to be read.
     pub(crate) inbox: VecDeque<PendingInput>,
+    /// The number of inputs at the front of `inbox` that are known to be bus traffic.
+    pub(crate) leading_bus_inputs: usize,
     /// Whether the process has postponed its `beforeSleep` work because more input was waiting.
     pub(crate) before_sleep_pending: bool,
     /// Whether a cron tick came due while the process was blocked.
@@ -206,6 +208,7 @@ impl<P> RunningProcess<P> {
             is_stalled: false,
             deferred: Vec::new(),
             inbox: VecDeque::new(),
+            leading_bus_inputs: 0,
             before_sleep_pending: false,
             tick_overdue: false,
             redials: None,

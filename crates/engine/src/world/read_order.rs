@@ -124,6 +124,7 @@ impl<P> RunningProcess<P> {
 
         ranked.sort_by_key(|&(rank, _)| rank);
         self.inbox.extend(ranked.into_iter().map(|(_, pending)| pending));
+        self.leading_bus_inputs = 0;
     }
 }
 

@@ -1,7 +1,5 @@
 //! ACL users and their passwords and permissions.
 
-use std::fmt::Write as _;
-
 use sha2::{Digest as _, Sha256};
 
 use crate::clients::command::Spec;
@@ -18,12 +16,10 @@ const DROPS_SANITIZE_FLAG: Since = Since::valkey(9, 1);
 /// Returns the SHA-256 hash of a password in hex.
 #[must_use]
 pub fn password_hash(password: &[u8]) -> String {
-    let mut hash = String::new();
-    for byte in Sha256::digest(password) {
-        // Writing to a `String` cannot fail.
-        let _ = write!(hash, "{byte:02x}");
-    }
-    hash
+    // Each AUTH needs this, and formatting the bytes one by one costs more than hashing them.
+    let digest = Sha256::digest(password);
+    let halves = digest.as_chunks().0.iter().map(|half| u128::from_be_bytes(*half));
+    halves.map(|half| format!("{half:032x}")).collect()
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
