@@ -188,10 +188,12 @@ impl InvariantChecker {
     /// Returns true if the cluster has already recovered and converged. A quiescent cluster in this
     /// state does not need to run until the deadlines.
     pub fn try_settle_early(&mut self, world: &World) -> bool {
-        if !self.properties.is_settled(world.now()) {
-            return false;
-        }
         // A replica with other data leaves no trace in the nodes' views.
+        self.properties.is_settled(world.now()) && self.has_judged_replicas(world)
+    }
+
+    /// Returns true if each replica is in sync, or has missed its deadline.
+    pub fn has_judged_replicas(&mut self, world: &World) -> bool {
         !self.inspect_replicas(world, world.now()).is_undecided(Invariant::Convergence)
     }
 

@@ -40,7 +40,8 @@ mod tests {
     use crate::trial::{self, LoggedTrial, promise};
     use crate::{BaseScenario, Campaign, Profile, Signature};
     use sim_analysis::trial::RunEnd;
-    use sim_core::Seed;
+    use sim_core::{Seed, Span};
+    use sim_engine::Invariant;
     use sim_runner::Ending;
 
     const SERVED: &str = "expect slots are served";
@@ -52,7 +53,7 @@ mod tests {
             config.cluster-node-timeout = 1000
             {settings}
             script.steps = {:?}",
-            [steps, &["wait 2m", SERVED]].concat()
+            [steps, &["wait 4m", SERVED]].concat()
         );
         let plan = trial::read(&text).unwrap();
         [trial::run_case_with_audit(&plan), trial::run_and_audit(&plan, &trial::full_run_options())]
@@ -89,7 +90,10 @@ mod tests {
         let [early, full] = early_and_full(DATA, &[upgrade, failover].concat());
         assert_eq!(early.final_state.unsynced_replicas, full.final_state.unsynced_replicas);
         assert_eq!(early.final_state.unsynced_replicas.len(), 1);
-        assert!(early.summary.stats.events * 3 < full.summary.stats.events * 2);
+        assert_eq!(early.result.violations, full.result.violations);
+        assert!(early.result.violations.iter().any(|it| it.violates(Invariant::Convergence)));
+        let ends = [early, full].map(|trial| trial.summary.stats.time);
+        assert!(ends[0] + Span::secs(60) < ends[1], "{ends:?}");
     }
 
     #[test]

@@ -232,14 +232,22 @@ impl Runner<'_> {
         }
     }
 
-    /// Returns true if a node is blocked, as by a save, or is loading or syncing with some prospect of an end.
+    /// Returns true if a node is blocked, as by a save, or is loading or syncing. A sync that is bound to
+    /// fail only counts until the checker has seen that.
     fn is_moving_data(&self) -> bool {
         let world = &self.simulation.world;
-        self.plan.roster.all().any(|node| {
-            world.status(node) == ProcessStatus::Blocked
-                || (world.node(node).is_some_and(is_loading_or_syncing)
-                    && !self.repeats_failed_sync(node))
-        })
+        let mut has_futile_sync = false;
+        for node in self.plan.roster.all() {
+            let is_busy = world.node(node).is_some_and(is_loading_or_syncing);
+            if is_busy && self.repeats_failed_sync(node) {
+                has_futile_sync = true;
+            } else if is_busy || world.status(node) == ProcessStatus::Blocked {
+                return true;
+            }
+        }
+
+        let checker = self.checker.as_ref().filter(|_| has_futile_sync);
+        checker.is_some_and(|checker| !checker.borrow_mut().has_judged_replicas(world))
     }
 
     /// Returns true if a replica has failed to load its master's RDB, and the next one has the same format.
