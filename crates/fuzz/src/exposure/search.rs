@@ -376,6 +376,7 @@ fn run_case(
         return InjectionResult { is_aborted: true, ..InjectionResult::default() };
     };
     procedure.campaign.allow_early_end(&mut plan);
+    plan.ignores_replica_checks = procedure.prunes_search();
     let LoggedTrial { result, workloads, has_cli_hang, .. } =
         run.run_and_audit(&plan, case.first_fault_step);
 

@@ -246,7 +246,8 @@ impl Runner<'_> {
             }
         }
 
-        let checker = self.checker.as_ref().filter(|_| has_futile_sync);
+        let awaits_check = has_futile_sync && !self.plan.ignores_replica_checks;
+        let checker = self.checker.as_ref().filter(|_| awaits_check);
         checker.is_some_and(|checker| !checker.borrow_mut().has_judged_replicas(world))
     }
 

@@ -132,6 +132,10 @@ pub struct Plan {
     /// Whether a run may end early although a node runs outside the cluster. The fuzzer sets this.
     #[doc(hidden)]
     pub ignores_non_members: bool,
+    /// Whether a run may end early although the check of a replica is undecided. The fuzzer sets this
+    /// if it reads only the promises.
+    #[doc(hidden)]
+    pub ignores_replica_checks: bool,
     /// The notes about approximated releases, which apply only to a run on the model.
     #[doc(hidden)]
     pub approximations: Vec<String>,
@@ -488,6 +492,7 @@ fn assemble(
         inserted_steps: 0,
         auto_wait: false,
         ignores_non_members: false,
+        ignores_replica_checks: false,
         approximations: Vec::new(),
         parse_warnings: Vec::new(),
         facts: Facts::of_scenario(file),
