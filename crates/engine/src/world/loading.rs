@@ -32,8 +32,8 @@ impl<P: Program> RunningProcess<P> {
         self.skip_bus_traffic(network).next()
     }
 
-    /// Returns the inbox indices from the first input that is not bus traffic. A long load can leave
-    /// thousands of packets before it, so the search goes on where the last one has ended.
+    /// Returns the inbox range that follows the leading bus traffic. Thousands of packets can queue
+    /// up during a long load, so the scan resumes from its previous position.
     fn skip_bus_traffic(&mut self, network: &Network) -> Range<usize> {
         let is_bus = |link| matches!(network.connection(link).kind, LinkKind::Bus(_));
         let is_bus_input = |pending: &&PendingInput| pending.input.link().is_some_and(is_bus);

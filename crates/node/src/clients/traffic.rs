@@ -14,7 +14,7 @@ const PERIOD_MS: i64 = 100;
 
 /// Total and recent network traffic since startup or CONFIG RESETSTAT.
 ///
-/// Sampling is lazy. Only the periods that have traffic are recorded, once the next such period begins.
+/// Sampling is lazy: a period without traffic has no entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Traffic {
     pub(crate) input: u64,

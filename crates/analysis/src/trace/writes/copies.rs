@@ -51,7 +51,7 @@ pub(super) struct CopySampler {
     last_sample: Time,
     /// The time of the last change that must not wait for the next period.
     changed_at: Option<Time>,
-    /// True after a change that the positions and the layout need not show.
+    /// Forces the next sample to recheck every write, even if the positions and layout are unchanged.
     is_stale: bool,
     positions: Vec<DatasetPosition>,
     layout: Option<ShardLayout>,

@@ -16,7 +16,7 @@ const DROPS_SANITIZE_FLAG: Since = Since::valkey(9, 1);
 /// Returns the SHA-256 hash of a password in hex.
 #[must_use]
 pub fn password_hash(password: &[u8]) -> String {
-    // Each AUTH needs this, and formatting the bytes one by one costs more than hashing them.
+    // This runs on every AUTH, and per-byte formatting is slower than the hash itself.
     let digest = Sha256::digest(password);
     let halves = digest.as_chunks().0.iter().map(|half| u128::from_be_bytes(*half));
     halves.map(|half| format!("{half:032x}")).collect()
