@@ -58,7 +58,7 @@ type SourceFilter = fn(&ComparedOutput) -> bool;
 const OUTPUT_CATEGORIES: [(&str, SourceFilter); 3] = [
     ("command output", |topic| matches!(topic, ComparedOutput::Command(..))),
     ("final cluster state", |topic| matches!(topic, ComparedOutput::NodeTable(_))),
-    ("node logs", |topic| matches!(topic, ComparedOutput::Log(_))),
+    ("node logs", ComparedOutput::is_log),
 ];
 
 impl VerifyReport<'_> {
@@ -140,6 +140,9 @@ impl VerifyReport<'_> {
 
             let verdict = match rows.iter().filter(|row| !row.differences.is_empty()).count() {
                 0 => "same".to_owned(),
+                differing if !self.comparison.counts(rows[0]) => {
+                    format!("other lines in {differing} of {} (not counted)", rows.len())
+                }
                 differing => format!("DIFFERS in {differing} of {}", rows.len()),
             };
             writeln!(f, "{}", padded_row(&columns, &[label, &verdict]))?;
@@ -165,7 +168,9 @@ impl VerifyReport<'_> {
 
     fn write_differences(&self, f: &mut Formatter<'_>, row: &TextRow) -> fmt::Result {
         let source = match &row.source {
-            ComparedOutput::Command(_, command) => format!("$ {command}"),
+            ComparedOutput::Command(_, command) | ComparedOutput::PrintedLog(_, command) => {
+                format!("$ {command}")
+            }
             ComparedOutput::NodeTable(node) => format!("final state of {node}"),
             ComparedOutput::Log(node) => format!("log of {node}"),
         };
@@ -247,7 +252,7 @@ fn text_row_json(row: &TextRow) -> Value {
     let (kind, name) = match &row.source {
         ComparedOutput::Command(_, command) => ("output", command),
         ComparedOutput::NodeTable(node) => ("nodes", node),
-        ComparedOutput::Log(node) => ("log", node),
+        ComparedOutput::Log(name) | ComparedOutput::PrintedLog(_, name) => ("log", name),
     };
 
     let mut differences = Vec::new();

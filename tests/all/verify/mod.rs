@@ -146,11 +146,17 @@ enum Strictness {
 /// Scenarios that may end in a different state on real servers, because of a slot ownership race.
 const OTHER_ENDS: [&str; 1] = ["two_reshards_lose_slots"];
 
+/// Returns true if even the logs agree, which the verdict does not require.
+fn has_same_logs(report: &Value) -> bool {
+    let mut logs = report["texts"].as_array().unwrap().iter().filter(|text| text["kind"] == "log");
+    logs.all(|text| text["differences"].as_array().unwrap().is_empty())
+}
+
 /// Returns true if the report has no differences that matter at this strictness.
 fn is_match(report: &Value, strictness: Strictness) -> bool {
     let texts = report["texts"].as_array().unwrap().iter();
     let mut nodes = texts.filter(|text| text["kind"] == "nodes");
-    report["same"] == true
+    report["same"] == true && has_same_logs(report)
         || strictness == Strictness::End
             && report["done"]["verdict"] == "same"
             && nodes.all(|text| text["differences"].as_array().unwrap().is_empty())
@@ -247,7 +253,14 @@ fn logs_are_compared_in_any_format() {
     let report = compare_with_valkey("valkey/log_formats", "virtual");
     let texts = report["texts"].as_array().unwrap();
     assert!(texts.iter().any(|text| text["kind"] == "log"), "{report}");
-    assert_eq!(report["same"], true, "{report}");
+    assert!(report["same"] == true && has_same_logs(&report), "{report}");
+}
+
+#[test]
+#[ignore = "real servers"]
+fn other_wording_in_a_log_is_listed_but_is_no_disagreement() {
+    let report = compare_with_valkey("valkey/aof_log_wording", "virtual");
+    assert!(report["same"] == true && !has_same_logs(&report), "{report}");
 }
 
 mod wall_clock {

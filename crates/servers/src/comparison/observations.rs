@@ -23,6 +23,14 @@ pub(crate) enum ComparedOutput {
     NodeTable(String),
     /// The named node's log since the start of the script.
     Log(String),
+    /// The log lines that a command has printed. It is identified like its other output.
+    PrintedLog(usize, String),
+}
+
+impl ComparedOutput {
+    pub(crate) fn is_log(&self) -> bool {
+        matches!(self, ComparedOutput::Log(_) | ComparedOutput::PrintedLog(..))
+    }
 }
 
 /// The observations from one real or simulated run.
@@ -164,11 +172,20 @@ impl OutputCollector {
         let mut sources = BTreeMap::new();
 
         for (index, (command, output)) in self.outputs.iter().enumerate() {
-            let lines = output.lines().filter_map(|line| masker.mask_output(line)).collect();
-            sources.insert(
-                ComparedOutput::Command(index, masker.replace_ids_with_names(command)),
-                lines,
-            );
+            let command = masker.replace_ids_with_names(command);
+            let mut lines = BTreeSet::new();
+            let mut logged = BTreeSet::new();
+            for line in output.lines() {
+                match log_message(line) {
+                    Some((_, message)) => logged.extend([masker.mask_log(&message)]),
+                    None => lines.extend(masker.mask_output(line)),
+                }
+            }
+
+            if !logged.is_empty() {
+                sources.insert(ComparedOutput::PrintedLog(index, command.clone()), logged);
+            }
+            sources.insert(ComparedOutput::Command(index, command), lines);
         }
 
         for (name, table) in &final_state.tables {
@@ -261,9 +278,6 @@ impl LineMasker<'_> {
         let is_version = line.contains(" server v=");
         if is_version || line.trim_matches(['.', ' ']).is_empty() {
             return None;
-        }
-        if let Some((_, logged)) = log_message(line) {
-            return Some(self.mask_log(&logged));
         }
         if let Some(node_line) = &NodeLine::parse(line) {
             let epoch = node_line.config_epoch;

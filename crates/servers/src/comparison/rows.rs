@@ -103,7 +103,12 @@ impl RunComparison {
     pub fn is_same(&self) -> bool {
         self.completion.significance != Significance::Differs
             && self.time_rows.iter().all(|row| row.significance != Significance::Differs)
-            && self.text_rows.iter().all(|row| row.differences.is_empty())
+            && self.text_rows.iter().all(|row| row.differences.is_empty() || !self.counts(row))
+    }
+
+    /// Returns false for logs of the model, most of which have the wording of only one release.
+    pub(crate) fn counts(&self, row: &TextRow) -> bool {
+        !(row.source.is_log() && self.reference == BackendKind::Model)
     }
 }
 

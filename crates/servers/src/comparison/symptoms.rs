@@ -113,9 +113,9 @@ fn typical_final_state(runs: &[RunObservations]) -> Vec<SymptomLine<'_>> {
 fn line_frequencies(runs: &[RunObservations]) -> BTreeMap<(&ComparedOutput, &str), f64> {
     let mut counts: BTreeMap<(&ComparedOutput, &str), f64> = BTreeMap::new();
     let output_lines = runs.iter().flat_map(|run| &run.lines);
-    for (output, lines) in
-        output_lines.filter(|(output, _)| !matches!(output, ComparedOutput::Command(..)))
-    {
+    for (output, lines) in output_lines.filter(|(output, _)| {
+        matches!(output, ComparedOutput::NodeTable(_) | ComparedOutput::Log(_))
+    }) {
         for line in lines {
             *counts.entry((output, line)).or_default() += 1.0 / runs.len() as f64;
         }
