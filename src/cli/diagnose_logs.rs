@@ -26,7 +26,7 @@ const SCENARIO: OutputKind = OutputKind {
 };
 
 pub(super) fn run(args: &DiagnoseArgs, out: &mut dyn io::Write) -> CliResult {
-    let mut inputs = Inputs::read(&args.files, &args.capture)?;
+    let mut inputs = Inputs::read(&args.files)?;
     if let Some(logs) = inputs.logs.take() {
         return diagnose_logs(logs, &inputs, args, out);
     }

@@ -6,7 +6,6 @@
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use crate::cli::args::CaptureArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::examples;
 use crate::cli::input::{self, BYTES_MAX, ScenarioFiles, note};
@@ -47,23 +46,17 @@ struct InputReader {
 }
 
 impl Inputs {
-    pub(super) fn read(paths: &[PathBuf], args: &CaptureArgs) -> CliResult<Inputs> {
+    pub(super) fn read(paths: &[PathBuf]) -> CliResult<Inputs> {
         // Standard input may be waiting for the user, or for a command that shows its own progress.
-        let paths = || paths.iter().chain(&args.with);
-        let reads_stdin = paths().chain(&args.config).any(|path| input::is_stdin(path));
+        let reads_stdin = paths.iter().any(|path| input::is_stdin(path));
         let _progress = (!reads_stdin).then(|| Progress::start(|_| "reading the files".to_owned()));
 
         let mut reader = InputReader::default();
-        for path in paths() {
+        for path in paths {
             match examples::at(path) {
                 Some(example) => reader.add(path, &mut example?)?,
                 None => reader.add(path, &mut input::open(path).map_err(read_error(path))?)?,
             }
-        }
-        if let Some(path) = &args.config {
-            let bytes = input::read(path).map_err(read_error(path))?;
-            reader.files.push(InputFile { is_settings: true, ..InputFile::new(name(path), bytes) });
-            reader.directories.insert(0, ScenarioFiles::of(path));
         }
         reader.finish()
     }
@@ -129,7 +122,7 @@ impl InputReader {
             }
             None if !content.has_log => {
                 let message = format!(
-                    "the file is larger than {BYTES_MAX} bytes and is not recognised as a log"
+                    "the file is larger than {BYTES_MAX} bytes and has no line of a server's log"
                 );
                 return Err(read_error(path)(io::Error::other(message)));
             }
@@ -140,7 +133,7 @@ impl InputReader {
 
     fn finish(mut self) -> CliResult<Inputs> {
         // The file of a node that did not answer may be empty.
-        let is_empty = |file: &InputFile| file.bytes.trim_ascii().is_empty() && !file.is_settings;
+        let is_empty = |file: &InputFile| file.bytes.trim_ascii().is_empty();
         if self.has_logs || !self.files.iter().all(is_empty) {
             for file in self.files.extract_if(.., |file| is_empty(file)) {
                 note(&format!("{} is empty", file.name));
@@ -150,7 +143,8 @@ impl InputReader {
 
         let imports = NamedFiles(self.directories);
         let mut capture = read_capture(&self.files, &imports).map_err(CliError::InvalidScenario)?;
-        capture.add_logs(self.logs.origin, self.logs.loads);
+        capture.add_logs(self.logs.origin, self.logs.loads, &self.logs.passwords());
+        self.logs.other_passwords = capture.passwords().clone();
         Ok(Inputs { capture, logs: self.has_logs.then_some(self.logs), imports })
     }
 
@@ -188,7 +182,7 @@ impl InputReader {
 /// Reads files on trial. Their errors are reported once they are read for good.
 fn try_capture<'f>(files: impl IntoIterator<Item = &'f InputFile>) -> Option<Capture> {
     let mut compact = Vec::new();
-    for file in files.into_iter().filter(|file| !file.is_settings) {
+    for file in files {
         // Each log line has left an empty line, and parsing millions of them takes memory.
         let lines = file.bytes.split_inclusive(|&byte| byte == b'\n').filter(|line| *line != b"\n");
         compact.push(InputFile::new(&file.name, Vec::from_iter(lines.flatten().copied())));

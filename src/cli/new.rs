@@ -26,7 +26,7 @@ pub(super) fn run(args: &NewArgs, out: &mut dyn io::Write) -> CliResult {
         }
         (None, sources) => (sources, Path::new("scenario.toml")),
     };
-    if sources.is_empty() && !args.capture.words().is_empty() {
+    if sources.is_empty() && !args.capture.zone.is_empty() {
         return Err(CliError::usage("there is no cluster to read", "name its files with `--from`"));
     }
 
@@ -55,7 +55,7 @@ fn with_toml_extension(file: &Path) -> PathBuf {
 }
 
 fn generate(paths: &[PathBuf], args: &CaptureArgs) -> CliResult<String> {
-    let inputs = Inputs::read(paths, args)?;
+    let inputs = Inputs::read(paths)?;
     let mut cluster = inputs.cluster(args)?;
     // The scenario of a cluster that may be down must not start healthy, so the suspects are stopped.
     if cluster.may_be_down {

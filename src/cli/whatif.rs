@@ -40,7 +40,7 @@ pub(super) fn run(
 ) -> CliResult {
     reject_seed_override(args)?;
     let (paths, faults) = split_arguments(args)?;
-    let inputs = Inputs::read(&paths, &args.capture)?;
+    let inputs = Inputs::read(&paths)?;
     let cluster = match inputs.cluster(&args.capture) {
         Ok(cluster) => cluster,
         Err(error) => return report_unusable_listing(args, &inputs, error, out),

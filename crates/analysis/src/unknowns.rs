@@ -16,11 +16,11 @@ pub const SLOWEST_SPEED: u64 = 50 << 20;
 pub const FASTEST_SPEED: u64 = 400 << 20;
 /// A load of this many node timeouts lets a failover complete.
 const SLOW_LOAD_TIMEOUTS: u64 = 4;
-/// The lines of a server's log that show how fast it loads.
 /// The part of its `maxmemory` that a shard of unknown size is assumed to use at most.
 const FULLEST_PERCENT: u64 = 90;
 /// Less data than this takes no time worth trying.
 const MUCH_DATA_MIN: u64 = 1 << 20;
+/// The lines of a server's log that show how fast it loads.
 const LOAD_LOG_FILTER: &str = "grep -E 'RDB memory usage|DB loaded from'";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

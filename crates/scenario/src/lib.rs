@@ -35,6 +35,7 @@ mod pasted;
 pub mod plan;
 mod pod_options;
 pub mod query;
+mod quoting;
 mod relocate;
 pub mod revision;
 mod schema;
@@ -68,13 +69,16 @@ pub use crate::file::{
 };
 pub use crate::files::NodeFile;
 pub use crate::filters::{Filter, FilterOutput};
-pub use crate::hidden::{for_sharing, hide_passwords, spells_out_password, without_passwords};
+pub use crate::hidden::{
+    for_sharing, hide_passwords, spells_out_password, without_passwords, without_pasted_text,
+};
 pub use crate::imports::{FileSource, Files};
 pub use crate::located::Located;
 pub use crate::node_directory::{DEFAULT_IP, GroupKind, NodeDirectory, NodeLookupError};
 pub use crate::passwords::{ReplacedScenario, StandIns};
 pub use crate::pasted::prompt::RedisPrompt;
 pub use crate::pasted::tool::is_same_kubectl_command;
+pub use crate::quoting::Passwords;
 pub use crate::relocate::{OptionOrigin, relocate};
 pub use crate::schema::schema;
 pub use crate::source::{ByteSpan, Source, SourceLocation, SourcePart};

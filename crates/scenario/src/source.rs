@@ -114,6 +114,38 @@ impl Source {
         piece.toml.replace_range(range, &asterisks);
     }
 
+    /// Returns a copy with edited lines, and a function that converts an offset. One inside a changed
+    /// line keeps its column, as far as the new line reaches.
+    pub(crate) fn with_edited_lines(
+        &self,
+        edit: impl Fn(&str) -> String,
+    ) -> (Source, impl Fn(usize) -> usize) {
+        let mut edited = Source { pieces: Vec::new(), is_steps_only: self.is_steps_only };
+        // The old and the new range of each line.
+        let mut lines: Vec<(ByteSpan, ByteSpan)> = Vec::new();
+        for piece in &self.pieces {
+            let start = edited.end();
+            let mut old_start = piece.start;
+            let mut text = String::new();
+            for line in piece.text.split('\n') {
+                let new_start = start + text.len();
+                text += &edit(line);
+                lines.push((old_start..old_start + line.len(), new_start..start + text.len()));
+                old_start += line.len() + 1;
+                text.push('\n');
+            }
+            text.pop();
+            edited.add(&piece.name, text);
+        }
+
+        let relocate = move |offset: usize| {
+            let index = lines.partition_point(|(old, _)| old.start <= offset).saturating_sub(1);
+            let (old, new) = &lines[index];
+            if offset >= old.end { new.end } else { new.end.min(new.start + offset - old.start) }
+        };
+        (edited, relocate)
+    }
+
     /// Returns the main file.
     #[must_use]
     pub fn file(&self) -> &SourcePart {

@@ -25,25 +25,12 @@ pub(in crate::cli) struct CaptureArgs {
     /// Assign hosts to a zone, for example `a=10.0.0.1,10.0.1.0/24` or `b=worker-2`.
     #[arg(long, value_name = "NAME=HOST,HOST")]
     pub(in crate::cli) zone: Vec<String>,
-
-    /// Also read this file.
-    #[arg(long, value_name = "FILE", hide = true)]
-    pub(in crate::cli) with: Vec<PathBuf>,
-
-    /// Also read this file, which must have settings.
-    #[arg(long, value_name = "FILE", hide = true)]
-    pub(in crate::cli) config: Option<PathBuf>,
 }
 
 impl CaptureArgs {
     /// Returns the options as they were given.
     pub(in crate::cli) fn words(&self) -> Vec<String> {
-        let files = self.with.iter().map(|path| ("--with", path));
-        let files = files.chain(self.config.iter().map(|path| ("--config", path)));
-        let mut options =
-            Vec::from_iter(files.map(|(name, path)| (name, path.display().to_string())));
-        options.extend(self.zone.iter().map(|zone| ("--zone", zone.clone())));
-        options.into_iter().flat_map(|(name, value)| [name.to_owned(), value]).collect()
+        self.zone.iter().flat_map(|zone| ["--zone".to_owned(), zone.clone()]).collect()
     }
 }
 

@@ -53,7 +53,6 @@ pub(in crate::cli) struct FaultArgs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum FaultFormat {
     /// A table.
-    #[value(alias = "table")]
     Text,
     /// JSON Lines, with an object for each fault.
     Json,

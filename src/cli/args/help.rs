@@ -37,12 +37,12 @@ Exit codes:
        `serve --faults` found a problem
   2    invalid arguments or input, a step that cannot run, or an I/O error
   3    the scenario timed out, or a liveness invariant was violated
-  4    a `fuzz` campaign is incomplete, or a verdict of `serve --faults` is
-       unknown
+  4    a `fuzz` campaign is incomplete or UNDECIDED, or a verdict of
+       `serve --faults` is unknown
   101  internal error: a bug in sim
   130  interrupted by SIGINT (143: by SIGTERM)
-  `sim fuzz` fails for a new violation, and if an `expect` step of its scenario
-  fails, even for a known cause. Other known findings give 0.
+  `sim fuzz` judges a scenario or a listing by its script and its promises.
+  Without one, it fails for a new violation (see `sim help exit-codes`).
   `sim serve -- COMMAND` exits with COMMAND's exit code.";
 
 /// Returns the command-line definition with grouped help.
@@ -104,13 +104,10 @@ mod tests {
 
     #[cfg(unix)]
     #[test]
-    fn out_and_keep_are_interchangeable() {
+    fn out_is_another_name_for_keep() {
         use clap::Parser as _;
 
         for line in [
-            "sim fuzz --out dir",
-            "sim fuzz merge a --out dir",
-            "sim man --out dir",
             "sim verify a.toml --server program --out dir",
             "sim verify --random 1 --server program --out dir",
             "sim serve --faults kill --out dir -- program",

@@ -129,7 +129,7 @@ pub(super) enum CliCommand {
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct JobsArgs {
     /// The number of parallel runs [default: the number of cores].
-    #[arg(long, short, alias = "threads", value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(super) jobs: Option<u16>,
 }
 
@@ -152,17 +152,11 @@ pub(super) struct LessonArgs {
 
     /// Write the starting state of the lesson's goal to a new scenario file. If the lesson has no
     /// goal, write that of "Try it".
-    #[arg(long, value_name = "FILE", requires = "lesson", alias = "ground")]
+    #[arg(long, value_name = "FILE", requires = "lesson")]
     pub(super) export: Option<PathBuf>,
 
     /// Check whether this scenario meets the lesson's goal.
-    #[arg(
-        long,
-        value_name = "FILE",
-        requires = "lesson",
-        conflicts_with = "export",
-        alias = "check"
-    )]
+    #[arg(long, value_name = "FILE", requires = "lesson", conflicts_with = "export")]
     pub(super) solution: Option<PathBuf>,
 }
 
@@ -179,17 +173,11 @@ pub(super) struct ChallengeArgs {
 
     /// Write the challenge's initial state to a new scenario file, for use with `sim run` and
     /// `sim watch`.
-    #[arg(long, value_name = "FILE", requires = "challenge", alias = "ground")]
+    #[arg(long, value_name = "FILE", requires = "challenge")]
     pub(super) export: Option<PathBuf>,
 
     /// Check whether this scenario solves the challenge. Only the added steps are counted.
-    #[arg(
-        long,
-        value_name = "FILE",
-        requires = "challenge",
-        conflicts_with = "export",
-        alias = "check"
-    )]
+    #[arg(long, value_name = "FILE", requires = "challenge", conflicts_with = "export")]
     pub(super) solution: Option<PathBuf>,
 }
 
@@ -307,7 +295,7 @@ pub(super) struct ManArgs {
     pub(super) read_only: bool,
 
     /// Write man pages for all commands to this directory.
-    #[arg(long, alias = "keep", value_name = "DIR", conflicts_with = "page")]
+    #[arg(long, value_name = "DIR", conflicts_with = "page")]
     pub(super) out: Option<PathBuf>,
 }
 

@@ -112,11 +112,11 @@ pub(in crate::cli) struct TimelineArgs {
     pub(in crate::cli) scenario: ScenarioArgs,
 
     /// Start at this time, given as a timeline offset (`+2.5s`), a UTC time (`05:17:41`) or a date.
-    #[arg(long, alias = "from", value_name = "TIME")]
+    #[arg(long, value_name = "TIME")]
     pub(in crate::cli) since: Option<String>,
 
     /// End at this time.
-    #[arg(long, alias = "to", value_name = "TIME")]
+    #[arg(long, value_name = "TIME")]
     pub(in crate::cli) until: Option<String>,
 
     /// Show every row, instead of merging like rows when there are many.

@@ -199,7 +199,7 @@ pub(in crate::cli) struct SearchArgs {
 
     /// Save the campaign, its findings and the full report in this directory. If it already contains a campaign,
     /// resume it.
-    #[arg(long, alias = "keep", value_name = "DIR", help_heading = RESULTS)]
+    #[arg(long, value_name = "DIR", help_heading = RESULTS)]
     pub(in crate::cli) out: Option<PathBuf>,
 
     /// Replay the model's findings on this `redis-server` or `valkey-server`, and record the results
@@ -359,7 +359,7 @@ pub(in crate::cli) struct MergeArgs {
     pub(in crate::cli) on_server: Option<PathBuf>,
 
     /// The directory for the merged campaign.
-    #[arg(long, alias = "keep", value_name = "DIR")]
+    #[arg(long, value_name = "DIR")]
     pub(in crate::cli) out: Option<PathBuf>,
 
     /// Print every finding and the complete coverage, instead of one screen.
@@ -408,7 +408,7 @@ pub(in crate::cli) struct ShrinkArgs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum SweepFormat {
     /// A summary table, in seconds.
-    #[value(name = "text", alias = "table")]
+    #[value(name = "text")]
     Table,
     /// CSV, with a row for each run. Times are in microseconds.
     Csv,

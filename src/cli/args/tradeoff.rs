@@ -61,7 +61,6 @@ pub(in crate::cli) struct TradeoffArgs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum TradeoffFormat {
     /// A table and a plot.
-    #[value(alias = "table")]
     Text,
     /// CSV, with a row for each timeout. Times are in microseconds.
     Csv,

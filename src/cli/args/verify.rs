@@ -37,7 +37,7 @@ pub(in crate::cli) struct VerifyArgs {
 
     /// The number of parallel runs on real servers. On the wall clock, high values can skew the
     /// timings [default: the number of cores on virtual time, 1 on the wall clock].
-    #[arg(long, short, alias = "threads", value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(in crate::cli) jobs: Option<u16>,
 
     /// The inclusive range of seeds to simulate (50 to 100,000 seeds).
@@ -57,10 +57,8 @@ pub(in crate::cli) struct VerifyArgs {
     pub(in crate::cli) random: super::random::RandomArgs,
 }
 
-/// Parses `--seeds`. A single number is a count here, because one seed is too few to compare with.
 fn seeds(text: &str) -> Result<Seeds, String> {
-    let range = if text.contains("..") { text.to_owned() } else { format!("1..{text}") };
-    let seeds = range.parse::<Seeds>().map_err(|error| error.to_string())?;
+    let seeds = text.parse::<Seeds>().map_err(|error| error.to_string())?;
     if !(50..=100_000).contains(&seeds.count()) {
         return Err("expected 50 to 100,000 seeds, for example `1..200`".to_owned());
     }
@@ -96,10 +94,9 @@ mod tests {
     use super::seeds;
 
     #[test]
-    fn seeds_are_a_range_or_a_count() {
-        assert_eq!(seeds("60"), Ok("1..60".parse().unwrap()));
+    fn the_range_of_seeds_is_limited() {
         assert_eq!(seeds("100..149"), Ok("100..149".parse().unwrap()));
-        for text in ["49", "100..148", "100001", "many"] {
+        for text in ["60", "100..148", "1..100001", "many"] {
             assert!(seeds(text).is_err(), "{text}");
         }
     }

@@ -13,7 +13,7 @@ use sim_scenario::{ByteAmount, Located, ScenarioFile, draft};
 
 /// Loads the scenario or the capture whose first file is `path`, and reviews it.
 pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResult<BaseScenario> {
-    let base = if args.more_files.is_empty() && args.capture.words().is_empty() {
+    let base = if args.more_files.is_empty() && args.capture.zone.is_empty() {
         let text = load::text(path)?;
         if load::is_listing(&text) || load::is_failed_listing(&text) {
             listing::load(&Inputs::of_text(path, &text)?, path, args, profile)?
@@ -22,7 +22,7 @@ pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResu
         }
     } else {
         let paths = [&[path.to_owned()], &args.more_files[..]].concat();
-        listing::load(&Inputs::read(&paths, &args.capture)?, path, args, profile)?
+        listing::load(&Inputs::read(&paths)?, path, args, profile)?
     };
 
     // The steps of a procedure only get their roles once the search is set up.

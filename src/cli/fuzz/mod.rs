@@ -29,6 +29,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::junit::JunitReport;
 use crate::cli::fuzz::printer::ResultPrinter;
 use crate::cli::fuzz::status::CampaignStorage;
+use crate::cli::input::ScenarioFiles;
 use crate::cli::load;
 use crate::cli::progress::note_slow_build;
 use crate::cli::signal::Signals;
@@ -46,7 +47,7 @@ use sim_fuzz::{
     RandomisedSetting, RuleChange, embed_files, shrink_and_classify, trial,
 };
 use sim_runner::Stopwatch;
-use sim_scenario::units;
+use sim_scenario::{units, without_pasted_text};
 
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
 const DEFAULT_CASES: u64 = 10_000;
@@ -269,7 +270,8 @@ fn open_campaign(
                 );
             }
             if let Some(source) = campaign.base.as_ref().and_then(BaseScenario::source) {
-                dir.write_input(&source.file().text)?;
+                let files = ScenarioFiles::of(Path::new(&source.file().name));
+                dir.write_input(&without_pasted_text(&source.file().text, &files))?;
             }
             results::warn_of_kept_files(&dir);
             (Some(dir), state)
@@ -348,7 +350,7 @@ fn declared_campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliRes
         on_server::restrict(server, &mut profile)?;
     }
 
-    if args.scenario.is_none() && !args.capture.words().is_empty() {
+    if args.scenario.is_none() && !args.capture.zone.is_empty() {
         return Err(CliError::usage("there is no cluster to read", "name a file with its listing"));
     }
     let base = match &args.scenario {

@@ -69,7 +69,8 @@ fn self_contained_text(scenario: &ScenarioArgs) -> CliResult<String> {
     let too_large = |error| CliError::usage(format!("{name}: {error}"), "use `sim run` instead");
     limits::check_plan(&plan).map_err(too_large)?;
 
-    let mut text = plan.source.file().text.to_string();
+    let mut text =
+        sim_scenario::without_pasted_text(&plan.source.file().text, &ScenarioFiles::of(path));
     if !overrides.is_empty() || sim_scenario::load(&name, text.as_bytes(), &[]).is_err() {
         text = with_embedded_files(path, &bytes, &overrides).ok_or_else(|| {
             let message = format!("{name} refers to files that the playground cannot embed");

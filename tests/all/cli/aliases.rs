@@ -134,7 +134,7 @@ fn sweeps_keep_the_released_name_in_csv_and_json() {
     let project = Project::with(&[("test.toml", CLUSTER)]);
     let sweep = "sweep test.toml --as redis-7.0 --seeds 1..1 --measure failovers --without-each";
     for (format, name) in [
-        ("table", "-unpause-after-failover"),
+        ("text", "-unpause-after-failover"),
         ("csv", "-failover-pause-ends"),
         ("json", "-failover-pause-ends"),
     ] {

@@ -23,7 +23,7 @@ fn utf_16_needs_a_byte_order_mark() {
         ("check input", SCENARIO.to_owned()),
         ("new new.toml --from input", example("nodes.txt")),
         ("diagnose input", example("nodes.txt")),
-        ("diagnose nodes.txt --config input", "cluster-node-timeout 5000\n".to_owned()),
+        ("diagnose nodes.txt input", "cluster-node-timeout 5000\n".to_owned()),
     ] {
         fs::write(project.path("input"), utf_16(&text)).unwrap();
         project.sim(command).assert(2, &[NO_MARK, "save the file as UTF-8"]);
@@ -40,9 +40,9 @@ fn invalid_bytes_are_only_reported_where_they_may_matter() {
     let write = |bytes: &[u8]| fs::write(project.path("input"), bytes).unwrap();
 
     write(b"# Gr\xf6\xdfe\ncluster-node-timeout 5000\n");
-    project.sim("diagnose nodes.txt --config input").assert(1, &[]);
-    write(b"cluster-node-timeout 5000\xa0\n");
-    project.sim("diagnose nodes.txt --config input").assert(2, &["input:1:", "as UTF-8"]);
+    project.sim("diagnose nodes.txt input").assert(1, &[]);
+    fs::write(project.path("redis.conf"), b"cluster-node-timeout 5000\xa0\n").unwrap();
+    project.sim("diagnose nodes.txt redis.conf").assert(2, &["redis.conf:1:", "as UTF-8"]);
 
     write(&[b"# Gr\xf6\xdfe\n", nodes.as_bytes()].concat());
     project.sim("diagnose input").assert(1, &[]);

@@ -72,7 +72,7 @@ fn every_command_applies_the_rules_for_outside_files() {
         "lesson in/a.toml",
         "verify in/a.toml --server none",
         "serve in/a.toml",
-        "whatif in/nodes.txt --config in/redis.conf kill each host",
+        "whatif in/nodes.txt in/redis.conf kill each host",
     ];
     for command in sample(3, commands) {
         project.sim(command).assert(2, &["error in line 2 of ../note.txt"]).assert_lacks(SECRET);

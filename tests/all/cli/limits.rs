@@ -180,7 +180,7 @@ fn no_output_replaces_an_input_or_another_kind_of_file() {
         }
     }
     let csv = path("limits.csv");
-    for format in ["csv", "json", "svg", "table", "csv"] {
+    for format in ["csv", "json", "svg", "text", "csv"] {
         let args = ["sweep", &mine, "--seeds", "0..1", "--format", format, "--output", &csv];
         assert_eq!(
             sim(&args).status.code(),

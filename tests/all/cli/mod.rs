@@ -258,13 +258,13 @@ fn lesson_shows_a_quiz_and_checks_a_solution() {
     }
     let mine = file("mine.toml", "");
     std::fs::remove_file(&mine).unwrap();
-    assert_exits(&sim(&["lesson", "1", "--ground", &mine]), 0, "");
-    assert_exits(&sim(&["lesson", "1", "--ground", &mine]), 2, "mine.toml");
-    assert_exits(&sim(&["lesson", "1", "--check", &mine]), 1, "");
+    assert_exits(&sim(&["lesson", "1", "--export", &mine]), 0, "");
+    assert_exits(&sim(&["lesson", "1", "--export", &mine]), 2, "mine.toml");
+    assert_exits(&sim(&["lesson", "1", "--solution", &mine]), 1, "");
     let starter = std::fs::read_to_string(&mine).unwrap();
     std::fs::write(&mine, starter.replace("  \"wait 1m\"", "  \"kill 7004\",\n  \"wait 1m\""))
         .unwrap();
-    assert_exits(&sim(&["lesson", "1", "--check", &mine]), 0, "");
+    assert_exits(&sim(&["lesson", "1", "--solution", &mine]), 0, "");
 }
 
 /// Runs `sim` with `typed` on stdin.
@@ -295,13 +295,13 @@ fn lesson_shows_client_stats_only_if_its_script_uses_them() {
 #[test]
 #[ignore = "slow"]
 fn unmet_lesson_goal_is_explained() {
-    let starter = sim(&["lesson", "4", "--ground", "-"]);
+    let starter = sim(&["lesson", "4", "--export", "-"]);
     let text = stdout(&starter);
     assert!(text.starts_with(
         "# Kill the same two nodes, 7000 and 7001, so that the cluster recovers without"
     ));
     assert!(text.contains("# Do not use these steps: start, restart.\n"), "{text}");
-    let check = sim(&["lesson", "4", "--check", &file("ground_4.toml", text)]);
+    let check = sim(&["lesson", "4", "--solution", &file("ground_4.toml", text)]);
     assert_exits(&check, 1, "");
     assert_eq!(stdout(&check), "Not yet: You have not killed any node yet.\n");
 }
@@ -398,7 +398,7 @@ fn invalid_scenario_or_option_exits_with_2() {
             (vec!["run", &fine, "--log", "7009"], "`--log 7009`: no such node"),
             (vec!["lesson", "99"], "lessons are numbered from 1 to 13"),
             (vec!["lesson", &fine], "is not a lesson"),
-            (vec!["lesson", "3", "--check", &fine], "has no goal"),
+            (vec!["lesson", "3", "--solution", &fine], "has no goal"),
             (vec!["run"], "SCENARIO"),
             (vec!["runn", &fine], "run"),
             (vec![], "Usage: sim"),

@@ -180,7 +180,7 @@ fn verify_uses_virtual_time_and_keeps_the_files() {
         script.steps = ['redis-cli -p 7000 save', 'wait 1m']";
     for server in servers() {
         let project = Project::with(&[("a.toml", scenario)]);
-        let command = "verify a.toml --runs 2 --seeds 50 --keep kept --format json";
+        let command = "verify a.toml --runs 2 --seeds 1..50 --keep kept --format json";
         let report: Value =
             serde_json::from_str(&with_server(&project, command, &server).stdout).unwrap();
         assert_eq!((&report["backend"], &report["done"]["real"]), (&"virtual".into(), &2.into()));
@@ -202,7 +202,7 @@ mod wall_clock {
         script.steps = ['kill 7000', 'wait until all sees 7000 fail within 10s', 'wait 100ms']";
         let project = Project::with(&[("a.toml", scenario)]);
         let server = std::env::var_os("REAL_VALKEY").expect("set REAL_VALKEY to a valkey-server");
-        let command = "verify a.toml --against virtual --seeds 50 --jobs 8 --format json";
+        let command = "verify a.toml --against virtual --seeds 1..50 --jobs 8 --format json";
         let finished = with_server(&project, command, Path::new(&server));
         let report: Value = serde_json::from_str(&finished.assert(0, &[]).stdout).unwrap();
         assert_eq!(

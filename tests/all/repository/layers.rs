@@ -63,7 +63,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["file", "template", "text", "tree", "warning"],
             &["schema", "schema_check", "words"],
             &["directive", "pasted"],
-            &["condition", "step_lines"],
+            &["condition", "quoting", "step_lines"],
             &["query"],
             &["step"],
             &["listing", "steps_only"],

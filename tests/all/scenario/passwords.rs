@@ -84,6 +84,50 @@ expect 7004 is master
 """
 "#;
 
+/// Passes `PASSWORD` in options that redis-cli rejects, and whose errors quote it.
+const MISTYPING: &str = r#"cluster = { masters = 3, replicas-per-master = 1, formed = true }
+config = { cluster-node-timeout = 1000, requirepass = "PASSWORD", masterauth = "PASSWORD" }
+script.steps = """
+export REDISCLI_AUTH=PASSWORD
+redis-cli -p 7002 cluster nodes -a PASSWORD
+redis-cli -p 7002 -aPASSWORD cluster nodes
+redis-cli -p 7002 --pass=PASSWORD cluster nodes
+redis-cli -p 7002 —pass=PASSWORD cluster nodes
+redis-cli -p 7002 --password PASSWORD cluster nodes
+redis-cli -p 7002 aut PASSWORD
+redis-cli -p 7002 config set requirepas PASSWORD
+kill 7000
+wait until 7003 is master
+"""
+"#;
+
+const LISTING: &str = include_str!("../../data/whatif/three-hosts.txt");
+
+/// The commands of a session that may surround a listing.
+const SESSION: &str = "$ export REDISCLI_AUTH=PASSWORD
+$ redis-cli -h 10.0.0.1 cluster nodes
+LISTING
+$ redis-cli -h 10.0.0.2
+10.0.0.2:6379> auth PASSWORD
+OK
+10.0.0.2:6379> config set masterauth PASSWORD
+OK
+";
+
+/// The output of two pods, whose lines a report quotes.
+const LOGS: &str = "$ kubectl logs redis-0
++ redis-server --requirepass PASSWORD
+1:C 04 May 2026 03:12:01.000 * oO0OoO0OoO0Oo Redis is starting oO0OoO0OoO0Oo
+1:M 04 May 2026 03:12:01.100 * Ready to accept connections tcp
+Error: cannot connect to redis://default:PASSWORD@10.0.0.1:6379
+Error: the proxy has refused 'PASSWORD'
+$ kubectl logs redis-1
+*** FATAL CONFIG FILE ERROR (Redis 7.4.7) ***
+Reading the configuration file, at line 3
+>>> 'requirepass PASSWORD yes'
+wrong number of arguments
+";
+
 const TRANSCRIPT_COMMANDS: [&str; 4] =
     ["run a.toml", "run a.toml --format json", "check a.toml", "test a.toml --update"];
 const REPORT_COMMANDS: [&str; 7] = [
@@ -172,6 +216,53 @@ fn an_imported_password_changes_no_output() {
 #[test]
 fn a_password_in_the_scenario_or_an_option_changes_no_report() {
     assert_independent_of_password(SPELLING, &REPORT_COMMANDS, "--set config.masterauth=PASSWORD");
+}
+
+#[test]
+fn a_password_in_a_mistyped_option_changes_no_report() {
+    assert_independent_of_password(MISTYPING, &REPORT_COMMANDS[..4], "");
+}
+
+#[test]
+fn a_password_in_a_log_changes_no_report() {
+    let commands = [
+        "diagnose a.txt",
+        "diagnose a.txt --format json",
+        "whatif a.txt kill 10.0.0.2:6380 --runs 1",
+        "new b.toml --from a.txt",
+    ];
+    let printed = |password| {
+        let capture = format!("$ redis-cli cluster nodes\n{LISTING}{LOGS}");
+        let project = Project::with(&[("a.txt", &capture.replace("PASSWORD", password))]);
+        let finished = commands.map(|command| project.sim(command));
+        finished.map(|it| format!("{:?}\n{}{}", it.code, it.stdout, it.stderr)).concat()
+    };
+
+    let expected = printed(RANDOM_PASSWORD);
+    assert!(!expected.contains(RANDOM_PASSWORD), "{expected}");
+    for quoted in ["+ redis-server --requirepass …", "default:…@10.0.0.1:6379", "has refused '…'"]
+    {
+        assert!(expected.contains(quoted), "{expected}");
+    }
+    for password in AWKWARD_PASSWORDS {
+        assert_eq!(printed(password), expected, "{password}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_password_in_a_pasted_session_changes_no_campaign() {
+    let session = SESSION.replace("LISTING", LISTING.trim_end());
+    let scenario = format!("config.cluster-node-timeout = 1000\ncluster.nodes = '''\n{session}'''");
+    let written = |password| {
+        let outputs = outputs(&scenario, &CAMPAIGN_COMMANDS, "", password);
+        BTreeMap::from_iter(outputs.into_iter().map(|(name, text)| (name, without_timings(&text))))
+    };
+
+    let expected = written(RANDOM_PASSWORD);
+    assert!(expected["./one/input.toml"].contains("10.0.0.2:6380"));
+    assert!(expected.values().all(|text| !text.contains(RANDOM_PASSWORD)));
+    assert!(written("test") == expected);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests of scenarios pasted from word processors, web pages and runbooks, in various encodings.
 
 use crate::common;
+use crate::support::project::Project;
 use crate::support::size::sample;
 
 /// Runs a scenario from `tests/data/pasted` and returns its transcript.
@@ -33,4 +34,14 @@ fn runbook_lines_behave_as_in_a_shell() {
 fn control_characters_are_escaped_in_the_transcript() {
     assert_matches_snapshot("escapes");
     assert!(printed("escapes").chars().all(|c| !c.is_control() || c == '\n'));
+}
+
+#[test]
+fn an_acl_rule_is_no_redirection_unless_a_shell_runs_it() {
+    let run = |steps| Project::with(&[("a.txt", steps)]).sim("run a.txt");
+    run("on all acl setuser app on >secret ~* &* +@all\nexpect on 7004 auth app secret = OK")
+        .assert(0, &[]);
+    run("on 7000 acl setuser app on > out.txt").assert(2, &["redirection"]);
+    run("on 7000 acl list >out.txt").assert(2, &["redirection"]);
+    run("redis-cli -p 7000 acl setuser app on >secret").assert(2, &["in single quotes"]);
 }

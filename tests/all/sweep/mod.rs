@@ -53,18 +53,10 @@ fn sweep(args: &[&str], code: i32) -> (String, String) {
 #[ignore = "slow"]
 fn the_output_is_the_same_for_any_number_of_threads() {
     let path = with_steps("sweep_threads.toml", FAILOVER);
-    for format in sample(1, ["table", "csv", "json"]) {
+    for format in sample(1, ["text", "csv", "json"]) {
         let with = |threads: &str| {
             sweep(
-                &[
-                    &path,
-                    "--seeds",
-                    scaled("5..7", "5..16"),
-                    "--format",
-                    format,
-                    "--threads",
-                    threads,
-                ],
+                &[&path, "--seeds", scaled("5..7", "5..16"), "--format", format, "--jobs", threads],
                 0,
             )
         };
@@ -273,8 +265,8 @@ fn wrong_measures_are_refused() {
 fn other_wrong_arguments_are_refused() {
     let cases: [(&[&str], &str); _] = [
         (&["no/such.toml", "--seeds", "1"], "cannot read no/such.toml"),
-        (&[MASTER_DIES, "--seeds", "1", "--threads", "0"], "invalid value '0'"),
-        (&[MASTER_DIES, "--seeds", "1", "--threads", "99999"], "invalid value '99999'"),
+        (&[MASTER_DIES, "--seeds", "1", "--jobs", "0"], "invalid value '0'"),
+        (&[MASTER_DIES, "--seeds", "1", "--jobs", "99999"], "invalid value '99999'"),
         (&[MASTER_DIES, "--seeds", "1", "--format", "xml"], "invalid value 'xml'"),
         (&[MASTER_DIES, "--seeds", "1", "--set", "sed=1"], "did you mean `seed`?"),
         (

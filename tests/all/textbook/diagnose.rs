@@ -28,7 +28,7 @@ fn report(layout: &Layout, lost: &Domain, version: &'static str, fault: &str) ->
 
     let config = format!("min-replicas-to-write {}\n", layout.min_replicas_to_write);
     let project = Project::with(&[("nodes.txt", &input), ("redis.conf", &config)]);
-    let text = project.sim("diagnose nodes.txt --config redis.conf").stdout;
+    let text = project.sim("diagnose nodes.txt redis.conf").stdout;
     let opening = match case.expected {
         Outcome::Recovers if lost.ports.is_empty() => "Healthy",
         Outcome::Recovers => "All slots are served.",

@@ -206,7 +206,7 @@ fn every_form_of_a_capture_gives_the_same_search_and_diagnosis() {
             report["findings"].as_array().unwrap().len()
         };
         let separate = "info pods settings nodes";
-        for files in ["all.txt", "draft.toml", "nodes --with pods --with info --config settings"] {
+        for files in ["all.txt", "draft.toml", "nodes pods info settings"] {
             assert_eq!(fatal_hosts(files), fatal_hosts(separate), "{files}");
             assert_eq!(problems(files), problems(separate), "{files}");
         }

@@ -14,9 +14,8 @@ const NO_ADVICE: &str = "--vary config.hz=10";
 
 /// Returns the standard output, without line breaks.
 fn report(listing: &str, config: &str, fault: &str) -> String {
-    let project = Project::with(&[("pods.txt", listing), ("config", config)]);
-    let finished =
-        project.sim(&format!("whatif pods.txt {fault} --config config --runs 1 --rate 10"));
+    let project = Project::with(&[("pods.txt", listing), ("settings", config)]);
+    let finished = project.sim(&format!("whatif pods.txt settings {fault} --runs 1 --rate 10"));
     Vec::from_iter(finished.assert(0, &[]).stdout.split_whitespace()).join(" ")
 }
 
@@ -137,8 +136,8 @@ fn a_lasting_outage_does_not_hide_an_earlier_one() {
 #[ignore = "slow"]
 fn a_lasting_outage_does_not_hide_that_of_another_shard() {
     let conf = "cluster-node-timeout 3000\ncluster-require-full-coverage no\n";
-    let project = Project::with(&[("pods.txt", PODS), ("config", conf)]);
-    let mut command = project.command("whatif pods.txt --config config --runs 1 --rate 10");
+    let project = Project::with(&[("pods.txt", PODS), ("settings", conf)]);
+    let mut command = project.command("whatif pods.txt settings --runs 1 --rate 10");
     let finished = Finished::of(command.args(["kill host worker-3", "pause cache-0 for 2s"]));
     let report = finished.stdout.replace('\n', " ");
     assert_contains(&report, &["Another 1/3 of the slots recover from an outage of up to 2"]);

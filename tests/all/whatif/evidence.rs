@@ -246,16 +246,14 @@ fn both_commands_check_the_credentials_unless_the_links_are_up() {
         ("auth.conf", "masterauth sesame\n"),
     ]);
     project
-        .sim("diagnose bare.txt --config redis.conf --format json")
+        .sim("diagnose bare.txt redis.conf --format json")
         .assert(1, &["replicas cannot sync", "\"credentials\""])
         .assert_lacks("sesame");
-    project.sim("whatif bare.txt kill all --config redis.conf").assert(2, &["cannot sync"]);
+    project.sim("whatif bare.txt redis.conf kill all").assert(2, &["cannot sync"]);
 
-    project.sim("diagnose bare.txt --config split.conf").assert(0, &[]);
-    project.sim("diagnose info.txt --config redis.conf").assert(0, &[]);
-    project
-        .sim("whatif info.txt pause 26023 for 1s --config redis.conf --runs 1")
-        .assert(0, &["No impact"]);
+    project.sim("diagnose bare.txt split.conf").assert(0, &[]);
+    project.sim("diagnose info.txt redis.conf").assert(0, &[]);
+    project.sim("whatif info.txt redis.conf pause 26023 for 1s --runs 1").assert(0, &["No impact"]);
 }
 
 #[test]

@@ -187,7 +187,7 @@ fn a_slot_without_an_owner_is_an_outage_already() {
 fn redis_conf_path_may_contain_spaces() {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("my redis.conf");
     std::fs::write(&path, "cluster-node-timeout 1234\n").unwrap();
-    let config = ["kill", "10.0.0.1:6379", "--config", path.to_str().unwrap()];
+    let config = [path.to_str().unwrap(), "kill", "10.0.0.1:6379"];
     let text = run_whatif("blank.txt", THREE_HOSTS, &config);
     assert!(!text.contains("node timeout 15 s"), "{text}");
 }

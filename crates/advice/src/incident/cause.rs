@@ -1,6 +1,7 @@
 //! Decides why a node failed. Each rule needs a line that the other causes do not produce.
 
 use crate::incident::episode::{DETECTION_MAX, EntryRef, Episode};
+use crate::incident::final_save::{InterruptedSave, LoadedData};
 use crate::incident::log::{NodeLog, ProcessEnd};
 use crate::incident::reader::LogEntry;
 use crate::incident::unresponsive;
@@ -43,6 +44,7 @@ pub(super) struct CauseFinding<'l> {
     pub(super) assumes_complete_log: bool,
     /// The same process continued afterwards.
     pub(super) has_survived: bool,
+    pub(super) after_interrupted_save: Option<LoadedData>,
 }
 
 impl<'l> CauseFinding<'l> {
@@ -69,8 +71,11 @@ impl<'l> CauseFinding<'l> {
             evidence.push(end.last_entry);
         }
         evidence.extend(end.restart.first());
+        let save = InterruptedSave::of(end);
+        evidence.extend(save.iter().flat_map(|save| save.lines).flatten());
 
         CauseFinding {
+            after_interrupted_save: save.map(|save| save.loaded),
             restart: end.restart,
             assumes_complete_log: end.reason.is_none() && end.restart.is_empty(),
             ..CauseFinding::new(cause, index, evidence)
@@ -84,6 +89,7 @@ impl<'l> CauseFinding<'l> {
             restart: &[],
             assumes_complete_log: false,
             has_survived: false,
+            after_interrupted_save: None,
         }
     }
 }

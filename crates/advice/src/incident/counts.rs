@@ -54,6 +54,10 @@ impl LineCounts {
         }
     }
 
+    pub(super) fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        self.groups.values_mut().map(|group| &mut group.text)
+    }
+
     pub(super) fn merge(&mut self, other: LineCounts) {
         self.ungrouped += other.ungrouped;
         for group in other.groups.into_values() {

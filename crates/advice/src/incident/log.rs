@@ -13,7 +13,7 @@ const CONTAINER_PIDS: u32 = 100;
 pub(super) const UNKNOWN_SKEW: i64 = 90_000;
 const LOGS_PER_SOURCE: usize = 200;
 /// The number of lines after a start that are searched for the end of the startup.
-const STARTUP_LINES_MAX: usize = 50;
+pub(super) const STARTUP_LINES_MAX: usize = 50;
 
 #[derive(Debug, Default)]
 pub(super) struct NodeLog {
@@ -173,11 +173,16 @@ impl NodeLog {
                 LogFact::Starting
                 | LogFact::Port(_)
                 | LogFact::OwnId { .. }
+                | LogFact::SnapshotAge(_)
                 | LogFact::DataLoaded => {
                     return None;
                 }
                 LogFact::Crash => has_crashed = true,
-                LogFact::Other | LogFact::Signal | LogFact::Shutdown | LogFact::Exit => {}
+                LogFact::Other
+                | LogFact::Signal
+                | LogFact::Shutdown
+                | LogFact::FinalSave
+                | LogFact::Exit => {}
                 // Any other event implies that the startup was complete.
                 _ => return Some(true),
             }

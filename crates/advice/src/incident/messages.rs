@@ -6,6 +6,7 @@ use crate::incident::LoggedIncident;
 use crate::incident::catalogue::{self, LogSeverity, LogTopic, TopicEndCondition, TopicSubject};
 use crate::incident::counts::{LineCounts, LineGroup};
 use crate::incident::episode::DETECTION_MAX;
+use crate::incident::final_save::{InterruptedSave, LoadedData};
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use crate::incident::sequences;
@@ -21,6 +22,8 @@ pub(crate) struct ExplainedLines {
     pub(crate) lines: LineCounts,
     /// Explanations of the variants among the lines, such as their error codes.
     pub(crate) details: Vec<&'static str>,
+    /// For the last of the interrupted saves among the lines, the data that was loaded instead.
+    pub(crate) after_interrupted_save: Option<LoadedData>,
     /// Each log with such a line later shows the event that ends the problem.
     pub(crate) has_ended: bool,
 }
@@ -39,7 +42,9 @@ pub(super) fn explain(
             continue;
         }
         for (name, entry) in sequences::find(log, views) {
-            if is_covered(incidents, catalogue::topic(name), log, entry) {
+            if is_covered(incidents, catalogue::topic(name), log, entry)
+                || name == sequences::INTERRUPTED_SAVE && is_quoted(incidents, log, entry)
+            {
                 continue;
             }
             line_counts
@@ -96,7 +101,29 @@ fn explain_topic(
     }
 
     let details = catalogue::details(topic, lines.groups().iter().map(|group| group.text.as_str()));
-    Some(ExplainedLines { topic, lines, details, has_ended })
+    let after_interrupted_save = (topic.name == sequences::INTERRUPTED_SAVE)
+        .then(|| last_interrupted_save(logs, incidents))
+        .flatten();
+    Some(ExplainedLines { topic, lines, details, after_interrupted_save, has_ended })
+}
+
+/// Returns the outcome of the last interrupted save that no incident describes.
+fn last_interrupted_save(logs: &[NodeLog], incidents: &[LoggedIncident]) -> Option<LoadedData> {
+    let mut saves = Vec::new();
+    for log in logs {
+        for end in log.process_ends() {
+            if !is_quoted(incidents, log, end.last_entry) {
+                saves
+                    .extend(InterruptedSave::of(&end).map(|save| (end.last_entry.at, save.loaded)));
+            }
+        }
+    }
+    saves.into_iter().max_by_key(|&(at, _)| at).map(|(_, loaded)| loaded)
+}
+
+fn is_quoted(incidents: &[LoggedIncident], log: &NodeLog, entry: &LogEntry) -> bool {
+    let mut quotes = incidents.iter().flat_map(|incident| &incident.evidence);
+    quotes.any(|quote| quote.log == log.name && quote.line == entry.line && quote.at == entry.at)
 }
 
 fn group(entry: &LogEntry, level: LogLevel, files: &[String]) -> LineGroup {

@@ -18,6 +18,7 @@ mod counts;
 mod creation;
 mod elections;
 mod episode;
+mod final_save;
 mod identity;
 mod log;
 mod messages;
@@ -38,6 +39,7 @@ mod unresponsive;
 pub(crate) use crate::incident::catalogue::{LogSeverity, TopicEndCondition};
 pub(crate) use crate::incident::cause::FailureCause;
 pub(crate) use crate::incident::counts::LineCounts;
+pub(crate) use crate::incident::final_save::LoadedData;
 pub(crate) use crate::incident::messages::ExplainedLines;
 pub use crate::incident::outcome::FailoverOutcome;
 pub use crate::incident::reader::{LogReader, NonLogText, is_log};
@@ -52,6 +54,7 @@ use crate::incident::log::NodeLog;
 use crate::incident::outcome::OutcomeFinder;
 use sim_analysis::server_log::fact::LogFact;
 use sim_core::{NodeId, SharedSort};
+use sim_scenario::Passwords;
 use sim_scenario::listing::{ListedCluster, NodeListing, Origin};
 
 /// Only the latest incidents are reported.
@@ -128,6 +131,8 @@ pub struct LoggedIncident {
     pub(crate) has_returned_as_replica: bool,
     /// The master restarted without data, and a replica then copied it.
     pub wiped_replica: bool,
+    /// The data that the node has loaded, if it was killed during its final save.
+    pub(crate) after_interrupted_save: Option<LoadedData>,
     /// No particular node is known to have failed, but some nodes lost the majority.
     pub(crate) is_majority_loss: bool,
     /// The node's log begins after the failure, as that of a restarted container does.
@@ -177,6 +182,8 @@ impl LogAnalysis {
         listing: Option<&ListedCluster>,
         views: &[NodeListing],
     ) -> Result<LogAnalysis, LogError> {
+        let mut passwords = reader.passwords();
+        passwords.merge(&reader.other_passwords);
         let LogReader { files, mut sources, mut notes, origin, lines, has_dropped, .. } = reader;
         let mut unrecognised = reader.unknown;
         for counts in reader.other_text.into_values() {
@@ -207,7 +214,7 @@ impl LogAnalysis {
         }
         let explained = messages::explain(reader.known, &logs, &files, &incidents, views);
 
-        let analysis = LogAnalysis {
+        let mut analysis = LogAnalysis {
             incidents,
             logs: summaries,
             lines,
@@ -218,10 +225,21 @@ impl LogAnalysis {
             stack_traces: reader.stack_traces,
             unrecognised,
         };
+        analysis.hide(&passwords);
         match standalone_name {
             // A standalone server must not pass for a healthy cluster.
             Some(name) if analysis.is_all_clear() => Err(LogError::Standalone(name)),
             _ => Ok(analysis),
+        }
+    }
+
+    /// Removes the passwords from every quoted line.
+    fn hide(&mut self, passwords: &Passwords) {
+        let evidence = self.incidents.iter_mut().flat_map(|incident| &mut incident.evidence);
+        let explained = self.explained.iter_mut().flat_map(|topic| topic.lines.texts_mut());
+        let others = explained.chain(self.unrecognised.texts_mut());
+        for text in evidence.map(|quote| &mut quote.text).chain(others) {
+            *text = passwords.quote(text);
         }
     }
 
@@ -308,6 +326,7 @@ impl<'a> IncidentContext<'a> {
                 .or_else(|| self.majority_regained_at(episode)),
             has_returned_as_replica: episode.returned_as_replica(),
             wiped_replica: wipe.is_some(),
+            after_interrupted_save: finding.after_interrupted_save,
             is_majority_loss: episode.is_majority_loss(),
             lacks_earlier_lines: self.lacks_earlier_lines(episode),
             is_matched_by_time: episode.is_matched_by_time,

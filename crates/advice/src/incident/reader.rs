@@ -12,8 +12,8 @@ use crate::incident::stack::StackTrace;
 use sim_analysis::server_log::fact::LogFact;
 use sim_runner::log_line::{self, LogLevel, LogRole, ServerLine};
 use sim_scenario::capture::LoggedLoads;
-use sim_scenario::draft;
 use sim_scenario::listing::Origin;
+use sim_scenario::{Passwords, draft};
 
 const READ_BUFFER_BYTES: usize = 1 << 16;
 const QUOTE_CHARS: usize = 320;
@@ -173,6 +173,8 @@ pub struct LogReader {
     pub(super) notes: Vec<String>,
     pub origin: Option<Origin>,
     pub loads: LoggedLoads,
+    /// The passwords of the other files, which the lines of a log may repeat.
+    pub other_passwords: Passwords,
     pub(super) lines: u64,
     pub(super) has_dropped: bool,
     /// The lines of each topic, by its name.
@@ -228,6 +230,18 @@ impl LogReader {
     /// are reported as not understood.
     pub fn mark_remainder_handled(&mut self, file: usize) {
         self.other_text.remove(&file);
+    }
+
+    /// Returns the passwords that the kept lines announce.
+    #[must_use]
+    pub fn passwords(&self) -> Passwords {
+        let mut passwords = Passwords::default();
+        for counts in self.known.values().chain([&self.unknown]).chain(self.other_text.values()) {
+            for group in counts.groups() {
+                passwords.learn(&group.text);
+            }
+        }
+        passwords
     }
 
     /// Adds a note to the report.
@@ -405,7 +419,13 @@ fn truncate_middle(text: &str) -> String {
     if text.chars().count() <= QUOTE_CHARS {
         return printable(&text);
     }
+
+    // The middle may have the word that announces a password.
+    let text = Passwords::default().quote(&text);
     let chars: Vec<char> = text.chars().collect();
+    if chars.len() <= QUOTE_CHARS {
+        return printable(&text);
+    }
     let half = QUOTE_CHARS / 2 - 1;
     let kept = chars[..half].iter().chain(&['…']).chain(&chars[chars.len() - half..]);
     printable(&kept.collect::<String>())

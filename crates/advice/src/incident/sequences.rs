@@ -1,11 +1,13 @@
 //! Finds the problems that routine lines only show by their order, or beside a listing.
 
+use crate::incident::final_save::InterruptedSave;
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use sim_analysis::server_log::fact::LogFact;
 use sim_scenario::listing::NodeListing;
 
 const HOUR: i64 = 3_600_000;
+pub(super) const INTERRUPTED_SAVE: &str = "interrupted-save";
 
 /// The name of a topic, and the line to quote for it.
 type TopicLine<'l> = (&'static str, &'l LogEntry);
@@ -16,6 +18,8 @@ pub(super) fn find<'l>(log: &'l NodeLog, views: &[NodeListing]) -> Vec<TopicLine
         if end.reason.is_none() && !end.has_fatal_error {
             found.extend(end.restart.first().map(|start| ("unclean-restart", start)));
         }
+        let save_lines = InterruptedSave::of(&end).into_iter().flat_map(|save| save.lines);
+        found.extend(save_lines.flatten().map(|line| (INTERRUPTED_SAVE, line)));
     }
     found.extend(unfinished_start(log));
     found.extend(unfinished_sync(log));

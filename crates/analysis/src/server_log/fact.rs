@@ -16,12 +16,16 @@ pub enum LogFact {
         id: NodeId,
         is_new: bool,
     },
+    /// The age in seconds of the RDB file that is being loaded, or of the base of an AOF.
+    SnapshotAge(u64),
     DataLoaded,
     Ready,
     /// The node got its first configEpoch from the tool that creates the cluster.
     EpochAssigned,
     Signal,
     Shutdown,
+    /// A shutdown has begun to write its RDB file.
+    FinalSave,
     ShutdownAborted,
     Exit,
     Crash,

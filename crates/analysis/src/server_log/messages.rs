@@ -48,6 +48,7 @@ const MESSAGES: &[KnownMessage] = &[
     fact("No cluster configuration found, I'm ", |rest| {
         Some(LogFact::OwnId { id: id(rest)?, is_new: true })
     }),
+    fact("RDB age ", |rest| number(rest).map(LogFact::SnapshotAge)),
     fact("DB loaded from ", |_| Some(LogFact::DataLoaded)),
     fact("Ready to accept connections", |_| Some(LogFact::Ready)),
     fact("The server is now ready to accept", |_| Some(LogFact::Ready)),
@@ -55,6 +56,7 @@ const MESSAGES: &[KnownMessage] = &[
     fact("Received SIGINT", |_| Some(LogFact::Signal)),
     fact("Received shutdown signal", |_| Some(LogFact::Signal)),
     fact("User requested shutdown", |_| Some(LogFact::Shutdown)),
+    fact("Saving the final RDB snapshot", |_| Some(LogFact::FinalSave)),
     fact("Errors trying to shut down", |_| Some(LogFact::ShutdownAborted)),
     fact("SIGTERM received but errors", |_| Some(LogFact::ShutdownAborted)),
     fact("Error trying to save the DB, can't exit", |_| Some(LogFact::ShutdownAborted)),

@@ -68,7 +68,9 @@ impl<W: AsRef<str>> Scanner<'_, W> {
     }
 }
 
-fn takes_value(option: &str) -> bool {
+/// Returns true if the argument after `option` is its value.
+#[must_use]
+pub fn takes_value(option: &str) -> bool {
     matches!(
         option,
         "-h" | "-p"

@@ -35,6 +35,7 @@ use crate::listing::{
     Origin, listing_diagnostics,
 };
 use crate::located::Located;
+use crate::quoting::Passwords;
 use crate::source::Source;
 use crate::{reject, text};
 use formats::{ParsedSettings, SettingsError};
@@ -45,8 +46,6 @@ use sections::{Section, SectionKind};
 pub struct InputFile {
     pub name: String,
     pub bytes: Vec<u8>,
-    /// Whether the user says that it has settings, so that anything else is an error.
-    pub is_settings: bool,
 }
 
 /// The name and the text of a file, or of a part of it that keeps its line numbers.
@@ -115,6 +114,7 @@ pub struct Capture {
     /// The servers that the listings, INFO and logs come from, each with the name of its file.
     origins: Vec<(String, Origin)>,
     loads: LoggedLoads,
+    passwords: Passwords,
     scenario: Option<NamedText>,
     stated: Option<StatedCluster>,
 }
@@ -122,7 +122,7 @@ pub struct Capture {
 impl InputFile {
     #[must_use]
     pub fn new(name: impl Into<String>, bytes: impl Into<Vec<u8>>) -> InputFile {
-        InputFile { name: name.into(), bytes: bytes.into(), is_settings: false }
+        InputFile { name: name.into(), bytes: bytes.into() }
     }
 }
 
@@ -133,7 +133,7 @@ impl CaptureParts {
             return reject(Source::new(&file.name, ""), vec![error.clone()]);
         }
 
-        if let Err(error) = self.add_text(&file.name, &text, file.is_settings) {
+        if let Err(error) = self.add_text(&file.name, &text) {
             // A line of broken settings can be a password, so none is quoted.
             return reject(Source::new(&file.name, blanked(&text)), vec![error]);
         }
@@ -143,26 +143,10 @@ impl CaptureParts {
     }
 
     /// Adds the text of a file. The span of an error is relative to `text`.
-    pub(crate) fn add_text(
-        &mut self,
-        name: &str,
-        text: &str,
-        is_settings: bool,
-    ) -> Result<(), Diagnostic> {
+    pub(crate) fn add_text(&mut self, name: &str, text: &str) -> Result<(), Diagnostic> {
         let plain = listing::without_colours(text);
-        let mut sections = sections::find(name, &plain, is_settings);
-        let has_listing =
-            || plain.split_whitespace().any(|it| listing::parse_node_id(it).is_some());
-        if is_settings && sections.is_empty() && !has_listing() {
-            sections.push(Section {
-                kind: SectionKind::Settings,
-                range: 0..text.len(),
-                command: 0..0,
-            });
-        }
-
         let mut rest = text.to_owned();
-        for section in sections {
+        for section in sections::find(name, &plain) {
             self.add_section(name, &plain, &section)?;
             rest.replace_range(section.range.clone(), &blanked(&text[section.range]));
         }
@@ -229,7 +213,10 @@ impl CaptureParts {
         if self.scenario.is_some() && stated.as_ref().is_some_and(|stated| stated.has_nodes) {
             listings.assume_own_entry();
         }
+        let passwords = self.passwords();
+        listings.hide(&passwords);
         Capture {
+            passwords,
             listings,
             source,
             encoding_errors,
@@ -263,9 +250,17 @@ fn locate(error: &SettingsError, text: &str, range: &Range<usize>) -> Diagnostic
 
 impl Capture {
     /// Adds the facts of logs that the caller has taken out of the files, since those can be huge.
-    pub fn add_logs(&mut self, origin: Option<Origin>, loads: LoggedLoads) {
+    pub fn add_logs(&mut self, origin: Option<Origin>, loads: LoggedLoads, passwords: &Passwords) {
+        self.passwords.merge(passwords);
+        self.listings.hide(passwords);
         self.origins.extend(origin.map(|origin| ("the log".to_owned(), origin)));
         self.loads.merge(loads);
+    }
+
+    /// Returns the passwords of all files, which no quotation may have.
+    #[must_use]
+    pub fn passwords(&self) -> &Passwords {
+        &self.passwords
     }
 
     /// Returns the scenario among the files.
@@ -348,7 +343,7 @@ impl Capture {
         // Invalid bytes are harmless in the text around a listing, but may be why it was rejected.
         let mut diagnostics = self.encoding_errors.clone();
         diagnostics.extend(listing_diagnostics(&start_of_source, errors));
-        crate::rejected(self.source.clone(), diagnostics)
+        self.passwords.quote_errors(&self.source, diagnostics)
     }
 }
 

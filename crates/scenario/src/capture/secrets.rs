@@ -1,40 +1,64 @@
-//! Locates the passwords in captured settings, so that a scenario which quotes those can hide them.
+//! Finds the passwords of a capture, so that neither a scenario nor a quotation shows them.
 
 use std::ops::Range;
 
 use crate::capture::formats::ParsedSettings;
 use crate::capture::{CaptureParts, SettingsSection, is_plain_listing};
+use crate::directive::is_password_directive;
+use crate::quoting::Passwords;
+
+impl CaptureParts {
+    pub(super) fn passwords(&self) -> Passwords {
+        let mut passwords = Passwords::default();
+        for file in self.listings.iter().chain(&self.scenario) {
+            passwords.learn(&file.text);
+        }
+        for SettingsSection { parsed, command, .. } in &self.settings {
+            passwords.learn(command);
+            if let ParsedSettings::RedisConf(text) = parsed {
+                passwords.learn(text);
+            }
+            for (_, password) in named_passwords(parsed) {
+                passwords.add(password);
+            }
+        }
+        passwords
+    }
+}
+
+/// Returns the passwords in CONFIG GET output or Helm values, each with the name that precedes it.
+fn named_passwords(parsed: &ParsedSettings) -> Vec<(&str, &String)> {
+    let mut named = Vec::new();
+    match parsed {
+        ParsedSettings::Helm(chart) => {
+            named.extend(chart.passwords.iter().map(|it| ("password:", it)));
+        }
+        ParsedSettings::ConfigGet(replies) => {
+            for (name, value) in replies.iter().flat_map(|reply| &reply.pairs) {
+                if is_password_directive(name) {
+                    named.push((name.as_str(), value));
+                }
+            }
+        }
+        ParsedSettings::RedisConf(_) => {}
+    }
+    named.retain(|(_, password)| !password.is_empty());
+    named.sort_unstable();
+    named.dedup();
+    named
+}
 
 /// Returns the passwords in the CONFIG GET output and Helm values of `text`, with their ranges.
-pub(crate) fn passwords(text: &str, is_password: fn(&str) -> bool) -> Vec<(String, Range<usize>)> {
+pub(crate) fn passwords(text: &str) -> Vec<(String, Range<usize>)> {
     // The sections before an invalid one are still searched.
     let mut parts = CaptureParts::default();
     if !is_plain_listing(text) {
-        let _ = parts.add_text("", text, false);
+        let _ = parts.add_text("", text);
     }
 
     let mut found = Vec::new();
     for SettingsSection { range, parsed, .. } in &parts.settings {
-        let mut named: Vec<(&str, &String)> = Vec::new();
-        match parsed {
-            ParsedSettings::Helm(chart) => {
-                named.extend(chart.passwords.iter().map(|it| ("password:", it)))
-            }
-            ParsedSettings::ConfigGet(replies) => {
-                let pairs = replies.iter().flat_map(|reply| &reply.pairs);
-                named.extend(
-                    pairs
-                        .filter(|(name, _)| is_password(name))
-                        .map(|(name, it)| (name.as_str(), it)),
-                );
-            }
-            ParsedSettings::RedisConf(_) => {}
-        }
-        named.retain(|(_, password)| !password.is_empty());
-        named.sort_unstable();
-        named.dedup();
-
-        for (name, password) in named {
+        for (name, password) in named_passwords(parsed) {
             for (at, _) in text[range.clone()].match_indices(name) {
                 let after_name = range.start + at + name.len();
                 // The value is on the same line as its name, or on the next.

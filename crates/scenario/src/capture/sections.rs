@@ -62,8 +62,8 @@ fn starts_with_scenario_key(line: &str) -> bool {
     ["cluster", "script", "steps"].contains(&table.trim_end())
 }
 
-/// Returns the sections of a file. `is_settings` says that the user has passed it as such.
-pub(super) fn find(name: &str, text: &str, is_settings: bool) -> Vec<Section> {
+/// Returns the sections of a file.
+pub(super) fn find(name: &str, text: &str) -> Vec<Section> {
     let whole_file = |kind| vec![Section { kind, range: 0..text.len(), command: 0..0 }];
     if is_scenario(text) {
         return whole_file(SectionKind::Scenario);
@@ -71,7 +71,7 @@ pub(super) fn find(name: &str, text: &str, is_settings: bool) -> Vec<Section> {
     let lines = classify_lines(text);
 
     // A broken file of settings has to cause an error, so its name counts too.
-    let is_settings = is_settings || SETTINGS_EXTENSIONS.iter().any(|end| name.ends_with(end));
+    let is_settings = SETTINGS_EXTENSIONS.iter().any(|end| name.ends_with(end));
     let has_content = lines.iter().any(|line| line.kind == LineKind::Content);
     let is_one_part =
         lines.iter().all(|line| matches!(line.kind, LineKind::Content | LineKind::Filler));
@@ -304,7 +304,7 @@ mod tests {
     #[track_caller]
     fn assert_found(command: &str, part: &str, kind: Option<SectionKind>) {
         let text = format!("{ENTRY}{command}{part}$ redis-cli info\nrole:master\n");
-        let found = find("a.txt", &text, false).into_iter().map(|it| (it.kind, &text[it.range]));
+        let found = find("a.txt", &text).into_iter().map(|it| (it.kind, &text[it.range]));
         assert_eq!(Vec::from_iter(found), Vec::from_iter(kind.map(|kind| (kind, part))));
     }
 

@@ -5,8 +5,11 @@ mod tests;
 
 use toml_parser::lexer::TokenKind;
 
+use crate::capture::is_plain_listing;
 use crate::diagnostic::Rejected;
+use crate::existing::{embed_nodes, stated_text};
 use crate::imports::{CredentialUse, FileSource, Imports};
+use crate::listing;
 use crate::node_directory::NodeDirectory;
 use crate::passwords::{KeptPasswords, ReplacedScenario, StandIns, replace_written};
 use crate::plan::recording::has_label;
@@ -44,7 +47,27 @@ pub fn without_passwords(scenario: &str) -> Result<String, Box<Rejected>> {
 /// Fails if a password is spelled in a way that cannot be edited.
 pub fn for_sharing(scenario: &str) -> Result<String, Box<Rejected>> {
     let hidden = hide_passwords("scenario", scenario.as_bytes(), &[], &crate::NO_FILES)?;
-    Ok(String::from_utf8_lossy(&hidden.shared_text()).into_owned())
+    Ok(without_pasted_text(&String::from_utf8_lossy(&hidden.shared_text()), &crate::NO_FILES))
+}
+
+/// Replaces a session that is pasted into `nodes` by the cluster that it describes, because any of its
+/// lines can have a password. Returns any other scenario unchanged.
+#[must_use]
+pub fn without_pasted_text(scenario: &str, files: &dyn FileSource) -> String {
+    let no_steps = ["script.steps=[]".to_owned()];
+    let parse = |overrides| crate::parse("scenario", scenario.as_bytes(), overrides);
+    let Ok(mut file) = parse(&[]).or_else(|_| parse(&no_steps)) else { return scenario.to_owned() };
+    let original = file.clone();
+    let nodes = file.cluster.as_mut().and_then(|cluster| cluster.value.nodes.as_mut());
+    let Some(nodes) =
+        nodes.filter(|it| listing::is_text(&it.value) && !is_plain_listing(&it.value))
+    else {
+        return scenario.to_owned();
+    };
+
+    // An invalid session still has the entries of its listing.
+    nodes.value = nodes.value.split_inclusive('\n').filter(|line| is_plain_listing(line)).collect();
+    stated_text(&embed_nodes(original, files).unwrap_or(file))
 }
 
 impl ReplacedScenario {

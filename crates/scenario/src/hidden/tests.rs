@@ -1,5 +1,8 @@
+use std::cell::Cell;
+
 use proptest::prelude::*;
 use proptest::sample::select;
+use proptest::test_runner::TestRunner;
 
 use super::*;
 use crate::imports::Files;
@@ -145,18 +148,22 @@ const WORDS: &str = "auth|AUTH|hello 3 auth default|config set requirepass|confi
     —pass|-u|-x|--askpass|--cluster call|REDISCLI_AUTH=é|redis://é:é%@é|>é|é|“é é”|‘é’|\"\\xc3\\n\"|'|\\|\
     é\u{a0}é|on 7000|is|=|contains|within 1s|for|{port}|,|#|7000|ping|master|ok";
 
-proptest! {
-    #[test]
-    fn replacement_never_panics_and_keeps_a_scenario_valid(
-        opening in select(Vec::from_iter(OPENINGS.split('|'))),
-        words in prop::collection::vec(select(Vec::from_iter(WORDS.split('|'))), 1..6),
-    ) {
+#[test]
+fn replacement_never_panics_and_keeps_a_scenario_valid() {
+    let words = prop::collection::vec(select(Vec::from_iter(WORDS.split('|'))), 1..6);
+    let steps = (select(Vec::from_iter(OPENINGS.split('|'))), words);
+    let valid_count = Cell::new(0);
+    let result = TestRunner::deterministic().run(&steps, |(opening, words)| {
         let step = serde_json::Value::from(format!("{opening} {}", words.join(" ")));
         let text = format!("{HEADER}script.steps = [{step}]\n");
         let hidden = without_passwords(&text);
         if crate::load("a.toml", text.as_bytes(), &[]).is_ok() {
+            valid_count.set(valid_count.get() + 1);
             let loaded = hidden.and_then(|hidden| crate::load("a.toml", hidden.as_bytes(), &[]));
             prop_assert!(loaded.is_ok(), "{step}: {}", loaded.unwrap_err());
         }
-    }
+        Ok(())
+    });
+    result.unwrap();
+    assert!(valid_count.get() >= 25, "only {} steps are valid", valid_count.get());
 }

@@ -29,7 +29,7 @@ pub(crate) fn read_nodes(
 
     let mut parts = CaptureParts::default();
     let name = &source.piece(text.span.start).name;
-    if let Err(error) = parts.add_text(name, &text.value, false) {
+    if let Err(error) = parts.add_text(name, &text.value) {
         // A line of broken settings can be a password, so the error points at the key instead.
         return Err(Diagnostic { span: nodes.span.start..nodes.span.start, ..error });
     }

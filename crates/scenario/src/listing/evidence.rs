@@ -3,6 +3,7 @@
 use crate::listing::lines::TextLine;
 use crate::listing::noise::{self, NoiseLine};
 use crate::listing::{ListedFlags, ListedHost, entry};
+use crate::quoting::Passwords;
 use sim_core::NodeId;
 
 /// A part of the input that is neither a node entry nor routine.
@@ -124,24 +125,16 @@ const ERROR_WORDS: &str = "err errors fail fails failed failing failure fatal wa
 
 impl Evidence {
     pub(super) fn new(kind: EvidenceKind, text: &str, node: Option<NodeId>) -> Evidence {
-        let text = without_password(Vec::from_iter(text.split_whitespace()).join(" "));
+        let text = Passwords::default().quote(&Vec::from_iter(text.split_whitespace()).join(" "));
         let mut characters = text.chars().filter(|character| !character.is_control());
         let mut quote: String = characters.by_ref().take(QUOTE_MAX).collect();
         if characters.next().is_some() {
+            // A part of a password could no longer be recognised.
+            quote.truncate(quote.rfind(' ').map_or(quote.len(), |space| space + 1));
             quote.push('…');
         }
         Evidence { kind, quote, node }
     }
-}
-
-/// Cuts off the value of a pasted setting such as `requirepass` or `password:`.
-fn without_password(mut text: String) -> String {
-    for name in ["requirepass ", "masterauth ", "primaryauth ", "password:", "password="] {
-        if let Some(start) = text.to_ascii_lowercase().find(name) {
-            text.replace_range(start + name.len().., "…");
-        }
-    }
-    text
 }
 
 /// Reads the flags of an invalid entry, by their distance from the link state.

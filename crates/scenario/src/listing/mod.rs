@@ -248,7 +248,7 @@ impl Listings {
             completeness::reject_filtered(&self.views, &cluster)?;
         }
         self.add_metadata(&mut cluster)?;
-        cluster.notes.append(&mut self.comment_notes);
+        cluster.notes.extend(self.ignored_lines.take().map(|lines| lines.note()));
         if purpose == ListingUse::Analysis {
             cluster.may_be_down = outage::is_outage_possible(&cluster, &self.views, &self.signals);
         }

@@ -307,7 +307,7 @@ pub(super) fn has_timestamp(text: &str) -> bool {
 
 fn may_be_entry_column(word: &str) -> bool {
     let is_slots = word.starts_with(|c: char| c.is_ascii_digit() || c == '[') && word.contains('-');
-    let is_address = word.contains('@') && entry::is_endpoint(word);
+    let is_address = word.contains('@') && !word.contains("://") && entry::is_endpoint(word);
     is_slots || is_address || word.contains("connected") || ids::parse_full(word).is_some()
 }
 

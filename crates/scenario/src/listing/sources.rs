@@ -7,6 +7,7 @@ use crate::listing::{
     Deployment, Evidence, EvidenceKind, ListedCluster, ListedHealth, ListingError,
     ListingErrorKind, NodeListing, TextRange, addresses, deployment, epoch, lines, pods, views,
 };
+use crate::quoting::Passwords;
 use sim_core::NodeId;
 
 /// The parsed contents of all input files.
@@ -14,8 +15,8 @@ use sim_core::NodeId;
 pub struct Listings {
     pub(super) views: Vec<NodeListing>,
     pub(super) signals: Vec<Evidence>,
-    /// Notes about ignored lines, for the commands that do not report `signals`.
-    pub(super) comment_notes: Vec<String>,
+    /// The lines that were ignored, for the commands that do not report `signals`.
+    pub(super) ignored_lines: Option<IgnoredLines>,
     /// The reasons why the texts are not valid listings.
     pub(super) errors: Vec<ListingError>,
     tables: Tables,
@@ -82,11 +83,19 @@ impl Listings {
             input.relocate(&mut error.span);
         }
 
-        self.comment_notes.extend(ignored_lines_note(input, &parsed.prose));
+        self.ignored_lines = IgnoredLines::of(input, &parsed.prose);
         self.signals = parsed.signals;
         self.views = parsed.views;
         self.notes = parsed.notes;
         self.errors = parsed.errors;
+    }
+
+    /// Removes from the quotations the passwords that other parts of the input have.
+    pub(crate) fn hide(&mut self, passwords: &Passwords) {
+        let signals = self.signals.iter_mut().map(|signal| &mut signal.quote);
+        for quote in signals.chain(self.ignored_lines.iter_mut().map(|lines| &mut lines.quote)) {
+            *quote = passwords.quote(quote);
+        }
     }
 
     /// Attributes the only listing to a running node, if it has no `myself`. That of a scenario needs none.
@@ -138,11 +147,28 @@ impl Listings {
     }
 }
 
-/// Returns a note about the lines that were ignored as comments.
-fn ignored_lines_note(input: &Concatenation, prose: &[TextRange]) -> Option<String> {
-    let first = prose.first()?;
-    let line = input.line_at(first.start);
-    let more =
-        if prose.len() > 1 { format!(" (and {} more)", prose.len() - 1) } else { String::new() };
-    Some(format!("ignored line {line}{more} as a comment: {}", &input.text[first.clone()]))
+/// The lines that were ignored as comments.
+#[derive(Debug, Clone)]
+pub(super) struct IgnoredLines {
+    first_line: usize,
+    /// The text of that line.
+    quote: String,
+    count: usize,
+}
+
+impl IgnoredLines {
+    fn of(input: &Concatenation, prose: &[TextRange]) -> Option<IgnoredLines> {
+        let first = prose.first()?;
+        Some(IgnoredLines {
+            first_line: input.line_at(first.start),
+            quote: Passwords::default().quote(&input.text[first.clone()]),
+            count: prose.len(),
+        })
+    }
+
+    pub(super) fn note(&self) -> String {
+        let IgnoredLines { first_line, quote, count } = self;
+        let more = if *count > 1 { format!(" (and {} more)", count - 1) } else { String::new() };
+        format!("ignored line {first_line}{more} as a comment: {quote}")
+    }
 }

@@ -4,8 +4,10 @@ use std::ops::Range;
 
 use crate::directive::{PASSWORD_DIRECTIVES, is_password_directive};
 use crate::passwords::CredentialForm;
+use crate::pasted::programs::is_redis_command;
 use sim_core::text::glob;
 use sim_engine::redis_cli::layout::{self, Argument};
+use sim_node::config;
 
 /// The commands that can have a password among their arguments.
 pub(super) const COMMANDS: [&str; 5] = ["auth", "hello", "config", "acl", "migrate"];
@@ -45,6 +47,19 @@ pub(super) fn in_command(words: &[impl AsRef<str>]) -> Vec<ArgumentPlace> {
         }
         _ => Vec::new(),
     }
+}
+
+/// Returns the index of the first word after an unknown command or directive. The error quotes those.
+pub(super) fn not_understood_from(words: &[impl AsRef<str>]) -> usize {
+    let name = lowercase(words, 0);
+    if name == "config" && lowercase(words, 1) == "set" {
+        let is_unknown = |&index: &usize| {
+            let directive = lowercase(words, index);
+            config::find(&directive).is_none() && config::newer_directive(&directive).is_none()
+        };
+        return (2..words.len()).step_by(2).find(is_unknown).map_or(words.len(), |index| index + 1);
+    }
+    if is_redis_command(&name) { words.len() } else { words.len().min(1) }
 }
 
 /// Reads `HELLO VERSION [AUTH USER PASSWORD] [SETNAME NAME]`.

@@ -53,8 +53,9 @@ enum CredentialForm {
     TomlValue,
     /// The SHA-256 of a password, as in an ACL rule.
     Hash,
-    /// Text that a step expects in a reply which can show passwords. It may be anything else.
-    ExpectedText,
+    /// Text that is replaced only if it is a password elsewhere: an expected reply that can show
+    /// passwords, or an argument that is not understood.
+    Candidate,
 }
 
 /// A scenario and its overrides, with stand-ins for their passwords. The lines keep their numbers.

@@ -64,7 +64,7 @@ impl TreeSearch<'_> {
                 let commands = text.lines().filter(|line| line.contains("-cli"));
                 self.add_string(value, in_lines(text, commands, |line| scanner.scan(line)));
                 self.add_string(value, in_redis_conf(text));
-                for (password, range) in capture::passwords(text, is_password_directive) {
+                for (password, range) in capture::passwords(text) {
                     let form = CredentialForm::Password;
                     let credential = Credential { value: password, form, ranges: vec![range] };
                     self.add_string(value, vec![credential]);

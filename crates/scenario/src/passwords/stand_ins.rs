@@ -57,11 +57,11 @@ impl StandIns {
 
     /// Adds the passwords that a scenario or an override spells out.
     pub(super) fn add_written(&mut self, credentials: &[Credential]) {
-        use CredentialForm::{ExpectedText, Hash};
+        use CredentialForm::{Candidate, Hash};
 
         // A scenario that already has stand-ins keeps them, and no other password may get the same.
         self.add_templates(credentials);
-        let passwords = || credentials.iter().filter(|it| !matches!(it.form, Hash | ExpectedText));
+        let passwords = || credentials.iter().filter(|it| !matches!(it.form, Hash | Candidate));
         for number in passwords().filter_map(|it| number_of_stand_in(&it.value)) {
             self.numbers.entry(hash(&stand_in(number))).or_insert(number);
         }
@@ -83,7 +83,7 @@ impl StandIns {
 
     fn add_templates(&mut self, credentials: &[Credential]) {
         for Credential { value, form, .. } in credentials {
-            if *form != CredentialForm::ExpectedText
+            if *form != CredentialForm::Candidate
                 && number_of_stand_in(value).is_none()
                 && let Some((before, after)) =
                     PLACEHOLDERS.iter().find_map(|it| value.split_once(it))
@@ -134,7 +134,7 @@ impl StandIns {
     fn is_hash(&self, credential: &Credential) -> bool {
         match credential.form {
             CredentialForm::Hash => true,
-            CredentialForm::ExpectedText => self.numbers.contains_key(&credential.value),
+            CredentialForm::Candidate => self.numbers.contains_key(&credential.value),
             CredentialForm::Password | CredentialForm::TomlValue => false,
         }
     }

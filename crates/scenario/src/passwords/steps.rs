@@ -7,6 +7,7 @@ use crate::passwords::{Credential, CredentialForm};
 use crate::pasted::pipeline::{CommentSyntax, Pipeline};
 use crate::pasted::programs::{is_redis_cli, is_redis_command, is_shell};
 use crate::pasted::typography::plain_option;
+use crate::quoting::is_password_option;
 use crate::step::{self, Sequence};
 use crate::words::{Escapes, Line, offset_in, words_from_verb};
 use sim_engine::redis_cli::layout::{self, Argument};
@@ -167,12 +168,13 @@ impl<'a> StepScanner<'a> {
         }
     }
 
-    fn scan_redis_cli(&mut self, words: &[Token]) {
-        let words = &with_plain_options(words);
+    fn scan_redis_cli(&mut self, typed: &[Token]) {
+        let words = &with_plain_options(typed);
         let CliArguments { places, command, asks_for_password, reads_argument } =
             CliArguments::read(words);
         self.found.extend(credentials_at(words, places));
         self.awaits_password = asks_for_password;
+        self.scan_misplaced_options(typed, command.start);
 
         let mut command = words[command].to_vec();
         if reads_argument {
@@ -184,7 +186,46 @@ impl<'a> StepScanner<'a> {
         self.scan_command(&command);
     }
 
+    /// Reads the options that redis-cli does not understand: those that it lacks, and those after the
+    /// start of its command. The error quotes them.
+    fn scan_misplaced_options(&mut self, words: &[Token], command_start: usize) {
+        for (index, word) in words.iter().enumerate() {
+            let is_value = index > 0 && layout::takes_value(&plain_option(&words[index - 1].text));
+            let typed_name = word.text.split('=').next().unwrap_or_default();
+            let name = plain_option(typed_name);
+            if is_value || !name.starts_with('-') || name.ends_with("askpass") {
+                continue;
+            }
+
+            let length = word.text.len();
+            let value = match words.get(index + 1) {
+                Some(next) if typed_name.len() == length => next.clone(),
+                _ => word.part(length.min(typed_name.len() + 1)..length),
+            };
+            let after_dash = word.text.chars().next().map_or(0, char::len_utf8);
+            if name == "-a" || is_password_option(&name) {
+                self.found.extend(value.credential(0..value.text.len(), CredentialForm::Password));
+            } else if word.text[after_dash..].starts_with('a') {
+                // After the command, this can be an argument such as the ACL rule `-append`.
+                let is_option = index < command_start || command_start == 0;
+                let form =
+                    if is_option { CredentialForm::Password } else { CredentialForm::Candidate };
+                self.found.extend(word.credential(after_dash + 1..length, form));
+            } else if typed_name.len() < length {
+                self.add_candidates(&[value]);
+            }
+        }
+    }
+
+    /// Adds words that are replaced only if they are passwords elsewhere in the input.
+    fn add_candidates(&mut self, words: &[Token]) {
+        for word in words {
+            self.found.extend(word.credential(0..word.text.len(), CredentialForm::Candidate));
+        }
+    }
+
     fn scan_command(&mut self, words: &[Token]) {
+        self.add_candidates(&words[arguments::not_understood_from(words)..]);
         self.found.extend(credentials_at(words, arguments::in_command(words)));
         self.output_has_passwords = arguments::shows_passwords(words);
     }
@@ -223,9 +264,8 @@ impl<'a> StepScanner<'a> {
         let words = text.split(|c: char| c.is_whitespace() || "\"*#".contains(c));
         for part in std::iter::once(text).chain(words) {
             let start = offset_in(text, part);
-            self.found.extend(
-                expected.credential(start..start + part.len(), CredentialForm::ExpectedText),
-            );
+            self.found
+                .extend(expected.credential(start..start + part.len(), CredentialForm::Candidate));
         }
     }
 }

@@ -9,10 +9,10 @@ use std::str::CharIndices;
 
 use crate::diagnostic::Diagnostic;
 use crate::filters::{FILE_OPERAND, Filter, FilterParseError, PROGRAMS};
-use crate::pasted::programs::{is_container_tool, is_redis_command};
+use crate::pasted::programs::{is_container_tool, is_redis_cli, is_redis_command};
 use crate::source::ByteSpan;
 use crate::suggest;
-use crate::words::{Line, Word};
+use crate::words::{Line, Word, offset_in};
 
 /// The words that start a comment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,8 +98,11 @@ impl Pipeline {
     pub(crate) fn split(line: &Line, comments: CommentSyntax) -> Result<Pipeline, Diagnostic> {
         let mut bars = Vec::new();
         let mut line_end = line.text.len();
+        let rules_start = acl_rules_start(&line.text);
         for (offset, operator) in Operators::of(&line.text, comments) {
             match operator {
+                _ if rules_start.is_some_and(|start| start < offset)
+                    && !stands_alone(&line.text, offset) => {}
                 "|" if !line.text[offset + 1..].trim().is_empty() => bars.push(offset),
                 // The rest of the line is a comment.
                 "#" => {
@@ -161,6 +164,26 @@ impl Pipes {
     }
 }
 
+/// Returns the offset of the rules of an ACL SETUSER that no shell runs. Rules such as `>secret`, `&*` and
+/// `+config|get` have the characters of operators.
+fn acl_rules_start(text: &str) -> Option<usize> {
+    let mut previous = "";
+    for word in text.split_whitespace().take_while(|word| !is_redis_cli(word)) {
+        if previous.eq_ignore_ascii_case("acl") && word.eq_ignore_ascii_case("setuser") {
+            return Some(offset_in(text, word) + word.len());
+        }
+        previous = word;
+    }
+    None
+}
+
+/// Returns true if the word at `offset` has nothing but the characters of operators.
+fn stands_alone(text: &str, offset: usize) -> bool {
+    let before = text[..offset].rsplit(char::is_whitespace).next().unwrap_or_default();
+    let after = text[offset..].split(char::is_whitespace).next().unwrap_or_default();
+    before.chars().chain(after.chars()).all(|c| "<>|&;#".contains(c))
+}
+
 /// Returns the offset of the `#` that starts a trailing comment.
 pub(crate) fn comment_start(text: &str, comments: CommentSyntax) -> Option<usize> {
     Operators::of(text, comments).find(|(_, operator)| *operator == "#").map(|(offset, _)| offset)
@@ -218,6 +241,12 @@ fn unsupported_operator_error(line: &Line, at: usize, sign: &str) -> Diagnostic 
         target.is_some_and(|file| file.ends_with(".conf") && !file.contains("nodes"));
     let hint = match hint {
         VALUES if is_container_tool(next_word) => ADDRESSES,
+        REDIRECTION_HINT
+            if line.text[..at].to_ascii_lowercase().contains("setuser")
+                && !stands_alone(&line.text, at) =>
+        {
+            "a shell takes this for a redirection, so put the rule in single quotes"
+        }
         REDIRECTION_HINT if writes_config => super::hints::SETTINGS_HINT,
         REDIRECTION_HINT if next_word == "redis-cli" || is_redis_command(next_word) => {
             UNKNOWN_PROMPT_HINT

@@ -222,8 +222,8 @@ fn placement_is_checked_by_worker_and_zone() {
         .assert(2, &["no node is on host `10.2.0.0/16`"]);
     let options = "--runs 1 --set config.cluster-node-timeout=1000";
     project
-        .sim(&format!("whatif nodes.txt --with pods.txt kill each host {options}"))
-        .assert(0, &["2 of 3 hosts", "Without worker-3", "nodes.txt --with pods.txt"]);
+        .sim(&format!("whatif nodes.txt pods.txt kill each host {options}"))
+        .assert(0, &["2 of 3 hosts", "Without worker-3", "nodes.txt pods.txt"]);
     project
         .sim(&format!("whatif all.txt kill each zone {options}"))
         .assert(0, &["Without eu-west-1c"]);

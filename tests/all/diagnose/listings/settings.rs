@@ -1,4 +1,4 @@
-//! Tests that `--config` accepts CONFIG GET output and Helm values.
+//! Tests that a capture can have CONFIG GET output and Helm values.
 
 use crate::support::project::{Finished, Project};
 use crate::support::size::sample;
@@ -8,8 +8,8 @@ const NODES: &str = include_str!("../../../data/listings/tls-nodes.conf");
 fn diagnose(config: &str, options: &str) -> Finished {
     // Without its `vars` line, the nodes.conf counts as a current listing.
     let (nodes, _) = NODES.split_once("vars ").unwrap();
-    let project = Project::with(&[("nodes.txt", nodes), ("config", config)]);
-    project.sim(&format!("diagnose nodes.txt --config config {options}"))
+    let project = Project::with(&[("nodes.txt", nodes), ("settings.conf", config)]);
+    project.sim(&format!("diagnose nodes.txt settings.conf {options}"))
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn config_get_is_read_in_all_formats() {
     let project =
         Project::with(&[("nodes.txt", NODES), ("config", "cluster-node-timeout\n1000\n")]);
     project
-        .sim("whatif nodes.txt kill 10.1.0.11:6379 --runs 1 --config config")
+        .sim("whatif nodes.txt config kill 10.1.0.11:6379 --runs 1")
         .assert(0, &["cluster-node-timeout 1000"]);
 }
 
@@ -71,9 +71,6 @@ fn invalid_settings_are_rejected() {
             ("save\ncluster-node-timeout\n5000\n", "line 1: truncated"),
             ("cluster-node-timeout\nsoon\n", "cluster-node-timeout"),
             ("redis:\n  configmap: [\n", "invalid YAML"),
-            ("", "contains no settings"),
-            ("# only a comment\n\n", "contains no settings"),
-            ("(empty array)\n", "contains no settings"),
             ("{}\n", "contains no settings"),
             ("NOAUTH Authentication required.\n", "line 1: found an error message"),
             ("replicaCount: 3\n", "no values of a supported Helm chart"),
@@ -82,6 +79,13 @@ fn invalid_settings_are_rejected() {
     ) {
         diagnose(config, "").assert(2, &[message]);
     }
+}
+
+#[test]
+fn only_blank_lines_and_comments_pass_for_a_file_without_settings() {
+    diagnose("", "").assert(0, &["settings.conf is empty"]);
+    diagnose("# only a comment\n\n", "").assert(0, &[]);
+    diagnose("(empty array)\n", "").assert(1, &["not understood"]);
 }
 
 #[test]

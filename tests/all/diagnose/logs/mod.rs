@@ -3,10 +3,12 @@
 mod accounting;
 pub mod collected;
 mod excerpts;
+mod final_save;
 pub mod incidents;
 #[cfg(target_os = "linux")]
 mod memory;
 mod summary;
+mod vocabulary;
 
 use serde_json::Value;
 

@@ -251,8 +251,8 @@ fn unanswerable_questions_get_a_hint() {
     let file = common::path("scenarios/master_dies.toml");
     let file = file.to_str().unwrap();
     let cases: [(&[&str], &str); 8] = [
-        (&["timeline", file, "--from", "+1h"], "`--since +1h` is after the end of the run"),
-        (&["timeline", file, "--from", "soon"], "`--since soon`"),
+        (&["timeline", file, "--since", "+1h"], "`--since +1h` is after the end of the run"),
+        (&["timeline", file, "--since", "soon"], "`--since soon`"),
         (&["why", file, "7001 sees 7009 fail"], "unknown node `7009`"),
         (&["why", file, "7001 sees 7002 fail"], "you can ask about: `7001 sees 7000 fail`"),
         (
@@ -280,7 +280,7 @@ fn unanswerable_questions_get_a_hint() {
 #[test]
 fn partial_timeline_keeps_its_origin() {
     let file = common::path("scenarios/master_dies.toml");
-    let args = ["timeline", file.to_str().unwrap(), "--from", "+50s", "--format", "json"];
+    let args = ["timeline", file.to_str().unwrap(), "--since", "+50s", "--format", "json"];
     let text = String::from_utf8(sim(&args).stdout).unwrap();
     let lines: Vec<serde_json::Value> =
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();

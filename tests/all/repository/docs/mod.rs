@@ -73,6 +73,7 @@ const MENTIONED_TOPICS: &[(&str, &str)] = &[
     ("changelog", "Corrected results"),
     ("conditions", "nodes agree"),
     ("data", "Data size and write rate"),
+    ("exit-codes", "Fuzzing campaigns"),
     ("faults", "before fsync"),
     ("findings", "Bugs outside the catalogue"),
     ("first-test", "Store a snapshot"),

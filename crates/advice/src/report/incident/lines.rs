@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::incident::{
     ExplainedLines, LineCounts, LogAnalysis, LogLevel, LogSeverity, StackTrace, TopicEndCondition,
 };
-use crate::report::incident::short_ids;
+use crate::report::incident::{short_ids, words};
 use sim_runner::report::Width;
 use sim_scenario::units::plural;
 
@@ -78,6 +78,10 @@ fn describe_topic(explained: &ExplainedLines) -> String {
     let topic = explained.topic;
     let mut sentences = vec![topic.meaning.as_str()];
     sentences.extend(&explained.details);
+    let loaded = explained.after_interrupted_save.map(words::data_after_interrupted_save);
+    if let Some(loaded) = &loaded {
+        sentences.extend([loaded, words::LONGER_GRACE_PERIOD]);
+    }
     match topic.ends_with.filter(|_| explained.has_ended) {
         Some(TopicEndCondition::Sync) => sentences.push("A later resync succeeded."),
         Some(TopicEndCondition::StateOk) => sentences.push("The state later changed to `ok`."),

@@ -82,6 +82,9 @@ fn for_cause(incident: &LoggedIncident) -> Option<&'static str> {
              `kubectl describe pod` the last state and failed probes. Forks and replication \
              buffers need memory beyond `maxmemory`."
         }
+        FailureCause::Stopped if incident.after_interrupted_save.is_some() => {
+            super::words::LONGER_GRACE_PERIOD
+        }
         FailureCause::Stopped => {
             "If the shutdown was not intended, check the service manager's journal, or the pod's \
              events for a failed liveness probe, an eviction or a rollout. Before a planned stop \

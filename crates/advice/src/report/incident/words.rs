@@ -1,7 +1,7 @@
 //! The sentences that describe an incident.
 
 use crate::incident::{
-    FailoverOutcome, FailureCause, LogAnalysis, LogSummary, LoggedIncident, LoggedNode,
+    FailoverOutcome, FailureCause, LoadedData, LogAnalysis, LogSummary, LoggedIncident, LoggedNode,
 };
 use crate::report::words::join_names;
 use sim_analysis::trace::format::capitalize;
@@ -12,6 +12,10 @@ pub(super) const NOTHING_FOUND: &str = "These logs show no failure and no failov
     prove that there was none: check that they cover the time in question, and that `loglevel` is \
     `notice` or more verbose. Logs do not show the addresses that clients are redirected to, or \
     open slots; to check those, pass CLUSTER NODES from each node.";
+
+pub(super) const LONGER_GRACE_PERIOD: &str = "Give a shutdown more time than its save takes: raise \
+    `terminationGracePeriodSeconds` in Kubernetes, the timeout of `docker stop`, or `TimeoutStopSec` \
+    in systemd.";
 
 pub(super) fn cause_name(cause: FailureCause) -> &'static str {
     match cause {
@@ -81,6 +85,26 @@ fn duration(millis: i64) -> String {
     durations::duration(durations::round(span, step))
 }
 
+/// Returns a sentence on the data with which a server has come back from an interrupted save.
+pub(super) fn data_after_interrupted_save(loaded: LoadedData) -> String {
+    match loaded {
+        LoadedData::Snapshot(Some(age)) => format!(
+            "It came back with a snapshot that was {} old, and so lacks the later writes.",
+            durations::duration(age)
+        ),
+        LoadedData::Snapshot(None) => {
+            "It came back with its previous snapshot, and so lacks the later writes.".to_owned()
+        }
+        LoadedData::AppendOnlyFile => {
+            "It came back with its AOF, which needs no such save.".to_owned()
+        }
+        LoadedData::Nothing => "It had no earlier snapshot, and came back without data.".to_owned(),
+        LoadedData::Unknown => {
+            "Without an AOF, it lacks every write since its previous snapshot.".to_owned()
+        }
+    }
+}
+
 /// Describes why the node failed, or which further evidence would show it.
 pub(super) fn cause(incident: &LoggedIncident) -> String {
     if incident.is_majority_loss {
@@ -111,7 +135,13 @@ pub(super) fn cause(incident: &LoggedIncident) -> String {
              a shutdown. These logs show no refused connection; its host may have failed, or it \
              may have hung before it was killed."
         ),
-        FailureCause::Stopped => format!("{subject} was stopped by a signal or by SHUTDOWN."),
+        FailureCause::Stopped => match incident.after_interrupted_save {
+            Some(loaded) => format!(
+                "{subject} began a shutdown, and was killed during its final save. {}",
+                data_after_interrupted_save(loaded)
+            ),
+            None => format!("{subject} was stopped by a signal or by SHUTDOWN."),
+        },
         FailureCause::Stalled => format!(
             "{subject} stalled; it did not crash. It logged nothing while it was flagged FAIL, and \
              the same process then continued. Look for a slow command, a fork, swapping, CPU \
