@@ -440,6 +440,9 @@ fn warn_about_csv(tried: &[WhatifCaseResult]) {
 fn print_run_failure(prediction: &Prediction, err: &mut dyn io::Write) -> ExitStatus {
     match prediction.trial.failure() {
         Some(failure) => {
+            if let Some(restarts) = prediction.added_restarts() {
+                note(restarts);
+            }
             print_failure(err, &prediction.plan, failure);
             ExitStatus::Failure
         }

@@ -128,6 +128,7 @@ fn replaced_master(cause: WriteLossCause) -> Option<NodeNo> {
         | WriteLossCause::Restart(_)
         | WriteLossCause::Exit(_)
         | WriteLossCause::Flush(_)
+        | WriteLossCause::Migration(_)
         | WriteLossCause::Unknown(_) => None,
     }
 }
@@ -166,6 +167,7 @@ fn nodes_of(cause: WriteLossCause) -> (NodeNo, Option<NodeNo>) {
         WriteLossCause::Restart(node)
         | WriteLossCause::Exit(node)
         | WriteLossCause::Flush(node)
+        | WriteLossCause::Migration(node)
         | WriteLossCause::Unknown(node) => (node, None),
     }
 }

@@ -57,6 +57,7 @@ pub use crate::effect::admission::{
     Access, Admission, AskTarget, DownReason, PauseReason, SlotRoute, UnavailableCause,
 };
 pub use crate::effect::differences::ReachedDifferences;
+pub use crate::effect::exit_reason::ExitReason;
 pub use crate::effect::key_log::{DropCause, KeyEvent, KeyLog, KeyName, WriteOrigin};
 pub use crate::effect::memory::{ByteSize, DEFAULT_MEMORY_BUDGET, MemoryExceeded, MemoryLedger};
 pub use crate::effect::notice::{

@@ -7,7 +7,7 @@ use sim_scenario::Warning;
 use std::ops::ControlFlow;
 
 use crate::halt::{Halt, RunResult};
-use crate::interpreter::{Backend, ClusterView, reasons, status_name};
+use crate::interpreter::{Backend, ClusterView, describe_status, reasons};
 pub(crate) use crate::interpreter::{NoReply, RedirectPolicy};
 use crate::options::Options;
 use crate::record::{Ending, Job, Record, RecordEvent, Silence, Sink};
@@ -104,7 +104,7 @@ impl OpenRun {
         for node in self.plan.roster.members() {
             let name = self.plan.name(node);
             if !view.is_up(node) {
-                descriptions.push(format!("{name} is {}", status_name(view.status(node))));
+                descriptions.push(format!("{name} is {}", describe_status(&view, node)));
             } else if let Some(reason) = reasons::ClusterDownReason::of(&self.plan, &view, node) {
                 descriptions.push(format!("{name} reports fail: {}", reason.describe(false)));
             }

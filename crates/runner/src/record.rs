@@ -10,9 +10,10 @@ use crate::failed_step::FailedStep;
 use sim_core::text::{Level, Role};
 use sim_core::{NodeId, Reply, Seed, Span, Time, Wall};
 use sim_engine::{
-    NodeNo, Stats, WorkloadDriver, WorkloadSummary, World, WriteLoss, WriteLossCause,
+    ClientOutage, NodeNo, Stats, WorkloadDriver, WorkloadSummary, World, WriteLoss, WriteLossCause,
 };
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::RedisCli;
 
@@ -423,5 +424,14 @@ impl std::fmt::Display for LogLine {
         }
         let date = sim_core::text::LogDate(*wall);
         write!(f, "{pid}:{} {date} {} {text}", role.letter(), level.symbol())
+    }
+}
+
+/// Returns a clause on the part of an outage that WAIT has caused, or nothing if there is none.
+pub(crate) fn describe_wait(outage: &ClientOutage) -> String {
+    match outage.unconfirmed_time() {
+        Span::ZERO => String::new(),
+        time if time == outage.length() => ", because WAIT confirmed no write".to_owned(),
+        time => format!(", {} of it because WAIT confirmed no write", human_readable(time)),
     }
 }

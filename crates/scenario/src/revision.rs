@@ -3,7 +3,7 @@
 /// Increase this once in each release in which a run, an assertion or an invariant can have another
 /// result, and list the differences in CHANGELOG.md. The format version of campaigns
 /// follows it.
-pub const MODEL_REVISION: u32 = 10;
+pub const MODEL_REVISION: u32 = 11;
 
 /// Explains why a stored result may differ from today's, or returns `None` if its revision is the
 /// current one. `subject` names the result. Revisions 1 and 2 did not label their results.

@@ -3,6 +3,7 @@
 mod claims;
 mod counterfactual;
 mod harmless_faults;
+mod lost_writes;
 mod openings;
 mod outcome_views;
 mod page;

@@ -205,7 +205,8 @@ fn the_recipe_of_the_guide_is_red_until_the_remedy_is_applied() {
     gate(&project, &format!("{survive} --set workload.shop.wait=2"))
         .assert(1, &["a restart of node 7000"]);
     gate(&project, &format!("{survive} --set workload.shop.wait=2 --set config.appendonly=yes"))
-        .assert(0, &["PASSED"]);
+        .assert(0, &["WAIT FAILS after the loss of node 7000", "but no promise is broken"])
+        .assert_lacks("not all slots are served");
 
     let cases = extended(60, 300);
     let random = format!("--profile p.toml --seeds 0..{}", cases - 1);

@@ -9,7 +9,8 @@
 //! of `format9-valkey`, `format10-listing` and `format12-runbook` repeat their commands,
 //! as do those of `format12-sleep`, `format13`, `format13-survive` and `format14`. `format12-exposed` was written
 //! with `--survive=node --runs 1`, and `format13-generator3` with `--survive=zone --runs 1` and a
-//! profile that has `generator = 3`.
+//! profile that has `generator = 3`. `format14-survive`, `format15-survive` and `format15` were written with
+//! `--survive --runs 1`, and their `summary.json` by `sim fuzz merge --format json` of the same release.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -454,7 +455,8 @@ fn a_released_search_of_failure_domains_reports_replays_and_resumes() {
     let project = project_with(&["format13-survive"]);
     let released = project.read("format13-survive/during-1-0.toml");
     let show = "fuzz --out format13-survive --show during-1-0";
-    project.sim("fuzz merge format13-survive").assert(0, &["EXPOSED during the script"]);
+    unwrapped(project.sim("fuzz merge format13-survive"))
+        .assert(0, &["EXPOSED for up to 6ms", "the cluster that it leaves survives each loss"]);
     assert_eq!(project.sim(show).stdout, released);
 
     let search = "format13-survive/runbook.toml --survive=node --runs 1 --out format13-survive";
@@ -521,4 +523,51 @@ fn a_campaign_with_a_password_reports_replays_and_resumes_without_it() {
     let resumed = project.sim("fuzz scenario.toml --seeds 2..2 --out format14 --for 1us");
     assert!(resumed.stderr.contains(SET_ASIDE), "{}", resumed.stderr);
     assert_eq!(project.read("format14/earlier-checker/campaign.json"), before);
+}
+
+/// Asserts that `current` has every value of `stored`. A later release may add fields.
+#[track_caller]
+fn assert_includes(current: &Value, stored: &Value, path: &str) {
+    match stored {
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                assert_includes(&current[name], field, &format!("{path}.{name}"));
+            }
+        }
+        Value::Array(items) => {
+            assert_eq!(current.as_array().map(Vec::len), Some(items.len()), "{path}");
+            for (index, item) in items.iter().enumerate() {
+                assert_includes(&current[index], item, &format!("{path}[{index}]"));
+            }
+        }
+        _ => assert_eq!(current, stored, "{path}"),
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_stored_search_of_failure_domains_keeps_its_table_and_its_fields() {
+    let table = ["each of 3 hosts", "restarted at once", "a master's shard LOSES"];
+    let procedure = ["leaves 7000 unable to sync", "after it: restarts 6 fail"];
+    for (name, rows) in
+        [("format14-survive", &table[..]), ("format15-survive", &table), ("format15", &procedure)]
+    {
+        let project = project_with(&[name]);
+        unwrapped(project.sim(&format!("fuzz merge {name}"))).assert(1, rows).assert(1, &[LABEL]);
+        project.sim(&format!("fuzz report {name} -o a.html")).assert(0, &[]);
+        assert!(project.read("a.html").contains("restart"), "{name}");
+
+        let json = project.sim(&format!("fuzz merge {name} --format json")).stdout;
+        let current: Value = serde_json::from_str(json.lines().last().unwrap()).unwrap();
+        let mut stored: Value =
+            serde_json::from_str(&project.read(&format!("{name}/summary.json"))).unwrap();
+        assert!(stored["domains"].as_array().is_some_and(|domains| domains.len() >= 6));
+
+        // These sentences describe the run that has written the campaign.
+        stored.as_object_mut().unwrap().remove("notes");
+        for promise in stored["promises"].as_array_mut().unwrap() {
+            promise.as_object_mut().unwrap().remove("text");
+        }
+        assert_includes(&current, &stored, name);
+    }
 }

@@ -88,7 +88,7 @@ fn findings_are_short_and_end_in_a_violation() {
 }
 
 /// A failure of any other snapshot would come with a hint that the model has changed since.
-/// `sim test --update=force` stores the current revision.
+/// `INSTA_UPDATE=force sim test` stores the current revision.
 #[test]
 fn the_snapshots_of_scenarios_have_the_current_model_revision() {
     let revision = format!("model_revision: {}\n", sim_scenario::revision::MODEL_REVISION);

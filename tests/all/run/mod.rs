@@ -6,6 +6,7 @@ mod cluster_listings;
 mod config_edits;
 pub mod data_loss;
 mod determinism;
+mod exit_reasons;
 mod failure_causes;
 mod invariants;
 mod lost_keys;

@@ -113,7 +113,7 @@ impl RunObservations {
         // A resumed master executes a waiting write before it reads that it has failed. That write
         // splits the clients' record of one outage in two.
         let mut joined: Vec<ClientOutage> = Vec::new();
-        for &outage in of_slot.filter(|it| it.to > self.fault) {
+        for outage in of_slot.filter(|it| it.to > self.fault).cloned() {
             match joined.last_mut() {
                 Some(last) if self.is_interrupted_by_resume(last) => {
                     *last = ClientOutage { from: last.from, ..outage };

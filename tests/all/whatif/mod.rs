@@ -8,6 +8,7 @@ mod evidence;
 mod laws;
 mod outage;
 mod partitions;
+mod pending_changes;
 mod planned;
 mod pods;
 mod probes;

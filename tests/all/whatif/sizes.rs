@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::support::project::{Finished, Project, unwrapped};
+use crate::whatif::THREE_HOSTS;
 
 /// Pods with 20 GB per shard, 120 kB/s of writes and a backlog of 1 MB. A save takes 140 s.
 const SMALL_BACKLOG: &str = include_str!("../../data/whatif/small_backlog.txt");
@@ -152,4 +153,22 @@ fn a_listing_alone_gives_a_duration_but_no_kind_of_resync() {
         .assert(0, &["restart takes 3"])
         .assert_lacks("Resync");
     whatif(listing, "kill 10.8.0.14").assert_lacks("takes");
+}
+
+#[test]
+fn an_outage_that_never_ends_has_no_length_in_csv() {
+    let without_replica =
+        Vec::from_iter(THREE_HOSTS.lines().filter(|it| !it.contains("10.0.0.2:6380")));
+    let project =
+        Project::with(&[("all.txt", THREE_HOSTS), ("fewer.txt", &without_replica.join("\n"))]);
+    for (file, verdict, is_endless) in
+        [("all.txt", "recovers", false), ("fewer.txt", "no-replica", true)]
+    {
+        let options = "--runs 1 --set config.cluster-node-timeout=1000 --format csv";
+        let csv = project.sim(&format!("whatif {file} kill 10.0.0.1:6379 {options}")).stdout;
+        assert_eq!(column(&csv, "verdict"), [verdict]);
+        for name in ["outage_us_median", "outage_us_max", "others_outage_us_max"] {
+            assert_eq!(column(&csv, name) == [""], is_endless, "{name}: {csv}");
+        }
+    }
 }

@@ -7,6 +7,8 @@ use sim_scenario::step::{self, Pattern, ProcessAction, Step};
 
 /// The source name shown in error messages for a fault.
 pub(super) const FAULT_SOURCE_NAME: &str = "the fault";
+/// The same for the restarts that an `upgrade` or a `configure` implies.
+pub(super) const RESTART_SOURCE_NAME: &str = "the added restart";
 
 /// Fault times, relative to the start of the first fault.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -47,9 +49,12 @@ fn length(step: &PlannedStep) -> Span {
     }
 }
 
-/// Returns the steps that come from the user's faults.
+/// Returns the steps that come from the user's faults, and the restarts that those imply.
 pub(crate) fn steps(plan: &Plan) -> impl Iterator<Item = &PlannedStep> {
-    plan.steps.iter().filter(|step| plan.source.piece(step.span.start).name == FAULT_SOURCE_NAME)
+    plan.steps.iter().filter(|step| {
+        let source = &plan.source.piece(step.span.start).name;
+        source == FAULT_SOURCE_NAME || source == RESTART_SOURCE_NAME
+    })
 }
 
 /// Returns true if the faults create a partition and never heal it.

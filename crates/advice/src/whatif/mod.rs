@@ -18,6 +18,7 @@ mod outages;
 pub(crate) mod pods;
 pub(crate) mod prediction;
 mod question;
+pub(crate) mod restarts;
 mod simultaneous;
 mod symmetry;
 mod targets;

@@ -222,6 +222,18 @@ impl Prediction {
         self.cluster.deployment.needs_password || self.plan.facts.credentials.has_password
     }
 
+    /// Returns a sentence on the restarts that were added to the faults, if any were.
+    #[must_use]
+    pub fn added_restarts(&self) -> Option<&'static str> {
+        match super::restarts::added_count(&self.plan) {
+            0 => None,
+            1 => Some("The change takes effect at a restart, so the node is restarted."),
+            _ => Some(
+                "The change takes effect at a restart, so the nodes are restarted one at a time.",
+            ),
+        }
+    }
+
     /// Returns true if the fault only targets nodes that are already down.
     #[must_use]
     pub fn targets_only_down_nodes(&self) -> bool {

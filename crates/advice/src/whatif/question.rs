@@ -167,6 +167,7 @@ impl WhatifQuestion<'_> {
             script.push(Fault::Heal);
         }
         super::pods::wait(&mut script);
+        super::restarts::add(&mut script);
         if !mitigation.after_fault.is_empty() {
             script.push(Step::wait(ceil_secs(extent.last_end + times.failover_wait)));
         }

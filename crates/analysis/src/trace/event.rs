@@ -171,7 +171,9 @@ impl EventKind {
                 RecordPayload::Started { node, mode, pid, incarnation }
             }
             EventKind::Crashed(node) => RecordPayload::Crashed { node },
-            EventKind::Exited(node, exit) => RecordPayload::Exited { node, pid, exit },
+            EventKind::Exited(node, exit) => {
+                RecordPayload::Exited { node, pid, exit, reason: None }
+            }
             EventKind::Notice(node, notice) => RecordPayload::Notice { node, notice },
         })
     }

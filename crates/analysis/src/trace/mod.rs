@@ -19,6 +19,7 @@ pub mod data_loss;
 mod deliveries;
 mod dual_masters;
 mod event;
+mod exit_reasons;
 mod failed_syncs;
 mod flag_index;
 pub mod format;
@@ -49,6 +50,7 @@ mod stalls;
 pub mod summary;
 mod tasks;
 pub(crate) mod timeline;
+mod wait_outages;
 pub mod why;
 pub(crate) mod writes;
 
@@ -82,6 +84,7 @@ pub use crate::trace::tasks::{Overflow, SyncSetback, TaskPeriod};
 pub use crate::trace::timeline::{
     MasterCount, RowContent, Shard, StartKind, StopCause, Timeline, TimelineRow,
 };
+pub use crate::trace::wait_outages::WaitOutage;
 pub use crate::trace::writes::{WriteHistory, WriteState};
 
 use std::cell::RefCell;
@@ -93,6 +96,7 @@ use crate::trace::causes::ImpairmentIndex;
 use crate::trace::clients::ClientTraffic;
 use crate::trace::deliveries::DeliveryObserver;
 use crate::trace::dual_masters::DualMasterPeriod;
+use crate::trace::exit_reasons::ExitReasons;
 use crate::trace::key_samples::KeySampler;
 use crate::trace::node_samples::PendingShutdown;
 use crate::trace::operations::Operations;
@@ -161,6 +165,7 @@ pub struct Trace<'a> {
     node_lists: BTreeMap<GroupIx, Vec<NodeIx>>,
     real_servers: Option<String>,
     reschedulings: BTreeMap<usize, Rescheduling>,
+    exit_reasons: ExitReasons,
     impairments: ImpairmentIndex,
     tasks: TaskHistory,
     shutdowns: Vec<PendingShutdown>,
@@ -367,6 +372,7 @@ impl<'a> Trace<'a> {
             node_lists: recorder.node_lists,
             real_servers: recorder.real_servers,
             reschedulings: recorder.reschedulings.by_event,
+            exit_reasons: recorder.exit_reasons,
             tasks: TaskHistory::default(),
             shutdowns: recorder.node_samples.shutdowns,
             failures: FailureHistory::default(),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::trace::commands::{CliExit, CliOutcome, RunningClis, ScriptInput, is_operation};
 use crate::trace::event::{EventKind, TraceEvent};
+use crate::trace::exit_reasons::ExitReasons;
 use crate::trace::key_samples::KeySampler;
 use crate::trace::node_samples::NodeSampler;
 use crate::trace::rescheduling::Reschedulings;
@@ -57,6 +58,7 @@ pub(super) struct Recorder {
     commands: BTreeMap<LinkId, String>,
     running: RunningClis,
     pub(super) reschedulings: Reschedulings,
+    pub(super) exit_reasons: ExitReasons,
     /// Detects stale addresses after nodes have moved.
     address_watch: AddressWatch,
     /// `None` if the script has no write, because following commands slows a run down.
@@ -328,6 +330,9 @@ impl Observer for Recorder {
             }
             RecordPayload::Started { node, .. } => {
                 self.loading.insert(node);
+            }
+            RecordPayload::Exited { node, reason: Some(reason), .. } => {
+                self.exit_reasons.record(record.at, node, reason);
             }
             RecordPayload::Notice { node, notice } => {
                 is_loaded_state = self.loading.contains(&node);

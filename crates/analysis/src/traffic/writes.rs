@@ -84,8 +84,7 @@ impl TrafficAudit {
                     findings.undecided_keys.insert(key_names[key as usize].to_string());
                 }
                 WriteStatus::Lost(fork) => {
-                    let owner = layout.owner(slot).unwrap_or(write.node);
-                    let cause = self.histories.loss_cause(write, fork, owner);
+                    let cause = self.histories.loss_cause(write, fork, slot, &layout);
                     let mut lost = LostWrite {
                         command: command.name,
                         key: key_names[key as usize].to_string(),

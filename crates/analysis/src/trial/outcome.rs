@@ -7,8 +7,7 @@ use crate::trial::resyncs::{DataPhases, ReplicaGap};
 use crate::trial::{KeyCount, Recovery, Resync, RunEnd};
 use sim_core::{NodeId, Span};
 use sim_engine::{NodeNo, World};
-use sim_node::Access;
-use sim_node::KnownDifference;
+use sim_node::{Access, KnownDifference, SyncFailure};
 use sim_runner::interpreter::ClusterView as _;
 use sim_runner::{PodChange, WorldView};
 use sim_scenario::diagnostic::Diagnostic;
@@ -127,6 +126,8 @@ pub struct FinalNodeState {
     pub has_new_id: bool,
     /// Whether the node is running and has a working replication link to a master.
     pub is_synced: bool,
+    /// Why the node cannot sync until an operator intervenes, unless its link was down from the start.
+    pub sync_failure: Option<SyncFailure>,
     /// Whether the node refuses writes because of `min-replicas-to-write`.
     pub lacks_replicas: bool,
     /// Whether the node has a process, even a paused one.
@@ -145,6 +146,12 @@ impl Outcome {
     #[must_use]
     pub fn full_resyncs(&self) -> u64 {
         self.resyncs.iter().filter(|resync| resync.kind.is_full()).count() as u64
+    }
+
+    /// Returns the replicas whose sync fails until an operator intervenes.
+    pub fn sync_failures(&self) -> impl Iterator<Item = (NodeNo, SyncFailure)> {
+        let nodes = (0..).map(NodeNo).zip(&self.nodes);
+        nodes.filter_map(|(node, state)| Some((node, state.sync_failure?)))
     }
 
     /// Returns true if a pod step has stalled, or a pod ends in a restart loop.
@@ -174,7 +181,8 @@ impl ShardOutage {
 }
 
 impl Availability {
-    pub(super) fn longest(&self) -> Span {
+    #[must_use]
+    pub fn longest(&self) -> Span {
         self.outages.iter().map(|outage| outage.length()).max().unwrap_or_default()
     }
 }
@@ -222,6 +230,8 @@ impl FinalNodeState {
         let myself = view.myself(node);
         let server = world.node(node);
         let is_master = myself.is_some() && server.is_some_and(|server| server.is_master());
+        let unlinked = server.filter(|server| !is_master && server.replication.lacks_master());
+        let sync_failure = unlinked.and_then(|server| server.replication.sync_failure);
 
         FinalNodeState {
             address: world.address(node),
@@ -229,8 +239,8 @@ impl FinalNodeState {
             owns_slots: is_master && myself.as_ref().is_some_and(|myself| myself.slot_count > 0),
             is_master,
             has_new_id: myself.is_some() && first_id.is_some() && id != first_id,
-            is_synced: !is_master
-                && server.is_some_and(|server| !server.replication.lacks_master()),
+            is_synced: !is_master && server.is_some() && unlinked.is_none(),
+            sync_failure: sync_failure.filter(|&failure| failure != SyncFailure::HeldDown),
             lacks_replicas: is_master && server.is_some_and(sim_node::Node::lacks_good_replicas),
             has_process: server.is_some(),
             has_lost_unsaved_writes: false,

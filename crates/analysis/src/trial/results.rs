@@ -183,6 +183,15 @@ impl Outcomes {
         resyncs.filter_map(|resync| resync.kind.missed_bytes()).max()
     }
 
+    /// Returns the number of runs in which a replica never syncs again, for any reason.
+    #[must_use]
+    pub fn runs_with_unsynced_replica(&self) -> usize {
+        let has_one = |run: &&Outcome| {
+            !run.recovery.resync_loops.is_empty() || run.sync_failures().next().is_some()
+        };
+        self.results.iter().filter(has_one).count()
+    }
+
     /// Returns the number of runs that end with a full resync that loops.
     #[must_use]
     pub fn runs_with_resync_loop(&self) -> usize {

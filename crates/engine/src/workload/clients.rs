@@ -222,7 +222,8 @@ impl WorkloadDriver {
         &self.shared.acks
     }
 
-    /// Returns the summary for a run against real servers, along with the log needed to audit it.
+    /// Returns the summary without the fate of the writes. For real servers, it comes with the log
+    /// that their audit needs.
     #[must_use]
     pub fn unaudited_summary(&self, now: Time) -> (WorkloadSummary, AckLog) {
         (WorkloadSummary::new(&self.shared, WriteAudit::default(), now), self.shared.acks.clone())

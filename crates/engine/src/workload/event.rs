@@ -46,6 +46,8 @@ pub enum WriteLossCause {
     Exit(NodeNo),
     /// A node flushed all of its keys.
     Flush(NodeNo),
+    /// The slot has migrated to this node with older data.
+    Migration(NodeNo),
     /// No observed event explains the loss.
     Unknown(NodeNo),
 }
@@ -60,6 +62,7 @@ impl WriteLossCause {
             WriteLossCause::Restart(_) => "restart",
             WriteLossCause::Exit(_) => "exit",
             WriteLossCause::Flush(_) => "flush",
+            WriteLossCause::Migration(_) => "migration",
             WriteLossCause::Unknown(_) => "unseen",
         }
     }

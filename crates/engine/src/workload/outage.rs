@@ -8,12 +8,16 @@
 //! Clients only write to some of the slots, so the result of each write is applied to the whole
 //! slot range that the master serves. If a client cannot reach any node, its writes are considered
 //! to be failing on all slots.
+//!
+//! A write that WAIT does not confirm has failed too, although its master has executed it.
+
+use std::ops::Range;
 
 use crate::workload::endpoints::EndpointNo;
-use sim_core::{SLOTS, SharedSort, Slot, Time};
+use sim_core::{SLOTS, SharedSort, Slot, Span, Time};
 
 /// A period during which every attempted write to a slot range failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientOutage {
     pub first: u16,
     pub last: u16,
@@ -23,13 +27,26 @@ pub struct ClientOutage {
     pub to: Time,
     /// Whether the outage ended with a successful write.
     pub recovered: bool,
+    /// The parts of the outage in which a master executed the writes, but WAIT did not confirm them.
+    pub unconfirmed: Vec<Range<Time>>,
 }
 
 impl ClientOutage {
+    #[must_use]
+    pub fn length(&self) -> Span {
+        self.to.since(self.from)
+    }
+
+    /// Returns the total time for which WAIT is the reason.
+    #[must_use]
+    pub fn unconfirmed_time(&self) -> Span {
+        Span(self.unconfirmed.iter().map(|period| period.end.since(period.start).0).sum())
+    }
+
     /// Returns the size of the outage in slot-microseconds (slots times duration).
     #[must_use]
     pub fn slot_micros(&self) -> u64 {
-        u64::from(self.last - self.first + 1).saturating_mul(self.to.since(self.from).0)
+        u64::from(self.last - self.first + 1).saturating_mul(self.length().0)
     }
 }
 
@@ -41,10 +58,20 @@ pub(crate) struct WriteAttempt {
     /// Whether the write was routed by the slot map or a redirection, rather than sent to a random
     /// node.
     pub(crate) is_routed: bool,
+    /// Whether the node has executed the write, so that only the confirmation by WAIT is missing.
+    pub(crate) is_executed: bool,
+}
+
+/// The periods of an ongoing outage in which WAIT has confirmed nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct UnconfirmedPeriods {
+    ended: Vec<Range<Time>>,
+    /// The start of the current period, and the endpoint that has last executed a write.
+    current: Option<(Time, EndpointNo)>,
 }
 
 /// A slot range whose availability is tracked as a unit.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct SlotGroup {
     first: u16,
     last: u16,
@@ -56,6 +83,7 @@ struct SlotGroup {
     last_served_at: Time,
     /// The send time of the first failed write since the last success.
     failing_since: Option<Time>,
+    unconfirmed: UnconfirmedPeriods,
 }
 
 /// Tracks the availability of each slot range and records completed outages.
@@ -76,6 +104,7 @@ impl WriteOutages {
             has_failed: false,
             last_served_at: Time::ZERO,
             failing_since: None,
+            unconfirmed: UnconfirmedPeriods::default(),
         };
         WriteOutages { ranges: vec![all], slot_map: Vec::new(), completed: Vec::new() }
     }
@@ -93,11 +122,14 @@ impl WriteOutages {
         let mut old_ranges = std::mem::take(&mut self.ranges).into_iter().peekable();
         for &(first, last) in &slot_map {
             let first_piece = self.ranges.len();
-            while let Some(&old) = old_ranges.peek()
+            while let Some(old) = old_ranges.peek()
                 && old.first <= last
             {
-                let piece =
-                    SlotGroup { first: old.first.max(first), last: old.last.min(last), ..old };
+                let piece = SlotGroup {
+                    first: old.first.max(first),
+                    last: old.last.min(last),
+                    ..old.clone()
+                };
                 match self.ranges[first_piece..].last_mut() {
                     Some(previous) if previous.failing_since == piece.failing_since => {
                         previous.merge(piece)
@@ -144,7 +176,8 @@ impl WriteOutages {
     /// Records a failed write, unless it went to a random node or predates the last success.
     pub(crate) fn record_failure(&mut self, slot: Slot, attempt: WriteAttempt) {
         let range = self.range(slot);
-        if attempt.sent < range.last_served_at || !attempt.is_routed {
+        let reached_owner = attempt.is_routed || attempt.is_executed;
+        if attempt.sent < range.last_served_at || !reached_owner {
             return;
         }
 
@@ -152,6 +185,7 @@ impl WriteOutages {
             range.has_failed = true;
         }
         range.mark_failing(attempt.sent);
+        range.unconfirmed.record(attempt);
     }
 
     #[inline]
@@ -167,8 +201,9 @@ impl WriteOutages {
         let was_outage = range.last_endpoint != Some(by) || range.has_failed;
         range.last_endpoint = Some(by);
         range.has_failed = false;
+        let outage = range.outage(from, now, true);
+        range.unconfirmed = UnconfirmedPeriods::default();
         if was_outage {
-            let outage = range.outage(from, now, true);
             self.completed.push(outage);
         }
     }
@@ -189,6 +224,7 @@ impl WriteOutages {
             range.last_served_at = now;
             range.failing_since = None;
             range.has_failed = false;
+            range.unconfirmed = UnconfirmedPeriods::default();
         }
     }
 
@@ -198,7 +234,7 @@ impl WriteOutages {
             .ranges
             .iter()
             .filter_map(|range| Some(range.outage(range.failing_since?, now, false)));
-        let mut all: Vec<ClientOutage> = self.completed.iter().copied().chain(open).collect();
+        let mut all: Vec<ClientOutage> = self.completed.iter().cloned().chain(open).collect();
         all.shared_sort_by_key(|outage| (outage.from, outage.first));
         all
     }
@@ -221,7 +257,34 @@ impl SlotGroup {
     }
 
     fn outage(&self, from: Time, to: Time, recovered: bool) -> ClientOutage {
-        ClientOutage { first: self.first, last: self.last, from, to, recovered }
+        let unconfirmed = self.unconfirmed.until(to);
+        ClientOutage { first: self.first, last: self.last, from, to, recovered, unconfirmed }
+    }
+}
+
+impl UnconfirmedPeriods {
+    fn record(&mut self, attempt: WriteAttempt) {
+        if attempt.is_executed {
+            // Replies can arrive in another order than the writes were sent.
+            let previous_end = self.ended.last().map_or(Time::ZERO, |period| period.end);
+            let start = self.current.map_or(attempt.sent, |(start, _)| start.min(attempt.sent));
+            self.current = Some((start.max(previous_end), attempt.to));
+            return;
+        }
+
+        // A failure on another node only shows that one client has a stale slot map.
+        if let Some((start, endpoint)) = self.current
+            && endpoint == attempt.to
+            && start < attempt.sent
+        {
+            self.ended.push(start..attempt.sent);
+            self.current = None;
+        }
+    }
+
+    fn until(&self, now: Time) -> Vec<Range<Time>> {
+        let current = self.current.map(|(start, _)| start..now);
+        self.ended.iter().cloned().chain(current).collect()
     }
 }
 
@@ -239,7 +302,12 @@ mod tests {
 
     /// Returns a write attempt that was routed to endpoint A.
     fn at(sent: u64) -> WriteAttempt {
-        WriteAttempt { sent: Time(sent), to: A, is_routed: true }
+        WriteAttempt { sent: Time(sent), to: A, is_routed: true, is_executed: false }
+    }
+
+    /// Returns a write that endpoint A has executed, but WAIT has not confirmed.
+    fn unconfirmed(sent: u64) -> WriteAttempt {
+        WriteAttempt { is_executed: true, ..at(sent) }
     }
 
     /// Returns a tracker for a cluster with two masters.
@@ -295,13 +363,30 @@ mod tests {
         outages.record_failure(slot(6), at(40));
         outages.record_success(slot(5), B, Time(45));
         assert_eq!(spans(&outages, 60), [(0, 99, 20, 30, true)]);
-        outages.record_failure(slot(7), WriteAttempt { sent: Time(50), to: B, is_routed: false });
-        outages.record_failure(slot(8), WriteAttempt { sent: Time(55), to: B, is_routed: true });
+        outages.record_failure(slot(7), WriteAttempt { to: B, is_routed: false, ..at(50) });
+        outages.record_failure(slot(8), WriteAttempt { to: B, ..at(55) });
         outages.record_success(slot(5), B, Time(60));
         outages.record_failure(slot(8), at(70));
         outages.record_success(slot(5), A, Time(80));
         let expected = [(0, 99, 20, 30, true), (0, 99, 55, 60, true), (0, 99, 70, 80, true)];
         assert_eq!(spans(&outages, 90), expected, "the slots should end up back on A");
+    }
+
+    #[test]
+    fn an_outage_keeps_the_periods_that_wait_causes() {
+        let mut outages = outages();
+        outages.record_success(slot(5), A, Time(5));
+        outages.record_failure(slot(5), WriteAttempt { is_routed: false, ..unconfirmed(10) });
+        outages.record_failure(slot(6), WriteAttempt { to: B, ..at(15) });
+        outages.record_failure(slot(5), at(20));
+        outages.record_failure(slot(5), unconfirmed(30));
+        outages.record_success(slot(5), A, Time(45));
+        outages.record_failure(slot(5), at(50));
+
+        let [first, second] = &outages.until(Time(60))[..] else { panic!() };
+        assert_eq!(first.unconfirmed, [Time(10)..Time(20), Time(30)..Time(45)]);
+        assert_eq!((first.length(), first.unconfirmed_time()), (Span(35), Span(25)));
+        assert_eq!(second.unconfirmed, []);
     }
 
     #[test]

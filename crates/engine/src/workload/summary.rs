@@ -202,8 +202,7 @@ impl WorkloadSummary {
     /// Returns the duration of the longest outage.
     #[must_use]
     pub fn longest_outage(&self) -> Span {
-        let spans = self.outages.iter().map(|outage| outage.to.since(outage.from));
-        spans.max().unwrap_or_default()
+        self.outages.iter().map(ClientOutage::length).max().unwrap_or_default()
     }
 
     /// Returns the total write unavailability in slot-seconds, rounded down.

@@ -20,7 +20,8 @@ impl ClaimPriority {
         ClaimPriority(config_epoch, Reverse(id))
     }
 
-    pub(crate) fn config_epoch(self) -> u64 {
+    #[must_use]
+    pub fn config_epoch(self) -> u64 {
         self.0
     }
 }

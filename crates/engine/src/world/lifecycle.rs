@@ -14,7 +14,7 @@ use crate::world::setup::NodeSetup;
 use crate::world::{Program, RecordPayload, World};
 use sim_core::{RngPurpose, Seed, Span, Time};
 use sim_node::config::{Config, Mode};
-use sim_node::{Boot, Ctx, Exit, KeyName, LinkId, Termination};
+use sim_node::{Boot, Ctx, Exit, ExitReason, KeyName, LinkId, Node, Termination};
 use sim_store::keys::Keyspace;
 
 /// A tag that gives tick jitter its own random stream, separate from the one used at startup.
@@ -22,6 +22,15 @@ const TICK_RNG_TAG: u64 = 1 << 32;
 
 /// How long the kernel takes to close each socket of a killed process.
 const SOCKET_CLOSE_TIME: Span = Span::micros(3);
+
+/// The end of a node's most recent process.
+#[derive(Debug, Clone)]
+pub(super) struct LastExit {
+    at: Time,
+    /// `None` if the process was killed.
+    kind: Option<Exit>,
+    reason: Option<ExitReason>,
+}
 
 impl<P: Program> Machine<P> {
     pub(super) fn new(
@@ -205,7 +214,14 @@ impl<P: Program> World<P> {
     /// Returns the time and the kind of a node's latest exit. A killed process has no kind.
     #[must_use]
     pub fn last_exit(&self, node: NodeNo) -> Option<(Time, Option<Exit>)> {
-        self.exits.get(&node).copied()
+        self.exits.get(&node).map(|exit| (exit.at, exit.kind))
+    }
+
+    /// Returns the reason why a node is down, if its process has ended with an error.
+    #[must_use]
+    pub fn exit_reason(&self, node: NodeNo) -> Option<&ExitReason> {
+        let is_down = self.machines[node.index()].running.is_none();
+        self.exits.get(&node).filter(|_| is_down)?.reason.as_ref()
     }
 
     /// Returns the time at which any process has last ended.
@@ -223,7 +239,9 @@ impl<P: Program> World<P> {
         let machine = &mut self.machines[node.index()];
         let Some(running) = machine.running.take() else { return };
         self.activity.touch_all();
-        self.exits.insert(node, (self.now, exit));
+        // A crash point can kill the process just before its own exit.
+        let reason = exit.and(running.program.as_node()).and_then(Node::exit_reason);
+        self.exits.insert(node, LastExit { at: self.now, kind: exit, reason: reason.clone() });
         self.latest_exit_time = Some(self.now);
 
         // Keep the files that survive, and record the keys that do not.
@@ -249,7 +267,12 @@ impl<P: Program> World<P> {
         }
 
         if self.observers.subscription.faults {
-            self.record(RecordPayload::Exited { node, pid: running.pid, exit });
+            self.record(RecordPayload::Exited {
+                node,
+                pid: running.pid,
+                exit,
+                reason: reason.as_ref(),
+            });
         }
         self.recount_memory_if_significant();
     }

@@ -151,7 +151,7 @@ pub struct World<P: Program = Node> {
     /// The crash point armed on each node.
     armed_crashes: BTreeMap<NodeNo, Armed>,
     /// The time and the kind of each node's latest exit. `None` stands for a kill.
-    exits: BTreeMap<NodeNo, (Time, Option<sim_node::Exit>)>,
+    exits: BTreeMap<NodeNo, lifecycle::LastExit>,
     latest_exit_time: Option<Time>,
     slow_disks: BTreeMap<NodeNo, SlowDisk>,
     /// The saved disk snapshot of each node.

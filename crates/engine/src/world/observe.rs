@@ -257,6 +257,7 @@ pub enum RecordPayload<'a> {
         pid: u32,
         /// The exit reason, or `None` if the process was killed.
         exit: Option<Exit>,
+        reason: Option<&'a sim_node::ExitReason>,
     },
     /// A fault was applied.
     Fault(&'a Fault),

@@ -72,7 +72,9 @@ impl LoggedEvent {
                 RecordPayload::Started { node, mode, pid: 0, incarnation }
             }
             LoggedEvent::Crashed(node) => RecordPayload::Crashed { node },
-            LoggedEvent::Exited(node) => RecordPayload::Exited { node, pid: 0, exit: None },
+            LoggedEvent::Exited(node) => {
+                RecordPayload::Exited { node, pid: 0, exit: None, reason: None }
+            }
             LoggedEvent::Fault(ref fault) => RecordPayload::Fault(fault),
             LoggedEvent::Notice(node, notice) => RecordPayload::Notice { node, notice },
         }

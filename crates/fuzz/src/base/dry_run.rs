@@ -16,11 +16,11 @@ use crate::trial::cluster_state::ClusterState;
 use crate::trial::differences::DifferenceNames;
 use crate::trial::node_history::NodeHistories;
 use crate::trial::promise::failed_step;
-use sim_analysis::trace::OutageRecorder;
+use sim_analysis::trace::{OutageRecorder, Trace};
 use sim_core::{Ids, Seed, SlotSet, Span, Time};
 use sim_engine::{
     DataEvidence, Downtime, NodeNo, Observer, OutagePeriod, Simulation, Subscription,
-    WorkloadDriver, World, WorldRecord,
+    WorkloadDriver, WorkloadSummary, World, WorldRecord,
 };
 use sim_runner::interpreter::ClusterView;
 use sim_runner::{
@@ -63,7 +63,7 @@ pub(crate) struct RunHarm {
     pub(crate) lost_writes: usize,
 }
 
-/// A period in which some slots are not served on the majority side.
+/// A period in which some slots are not served on the majority side, or WAIT confirms no write to them.
 #[derive(Debug)]
 pub(crate) struct RunOutage {
     pub(crate) length: Span,
@@ -73,6 +73,7 @@ pub(crate) struct RunOutage {
     pub(crate) first_step: usize,
     /// The same for its end, or `None` if it lasts to the end of the run.
     pub(crate) last_step: Option<usize>,
+    pub(crate) is_from_wait: bool,
 }
 
 impl RunOutage {
@@ -83,13 +84,24 @@ impl RunOutage {
         for period in downtime.periods().iter().filter(|period| period.from == from) {
             slots.insert_run(period.first, period.last);
         }
-        let step_at = |time| operations.started_by(time).last().map_or(0, |&(_, index)| index);
         let has_ended = !downtime.filter(|period| period.to == to).is_ongoing();
         Some(RunOutage {
             length: to.since(from),
             slots,
-            first_step: step_at(from),
-            last_step: has_ended.then(|| step_at(to)),
+            first_step: operations.step_at(from),
+            last_step: has_ended.then(|| operations.step_at(to)),
+            is_from_wait: false,
+        })
+    }
+
+    fn of_wait(trace: &Trace<'_>, operations: &OperationStartLog) -> Option<RunOutage> {
+        let longest = trace.longest_wait_outage(Time::ZERO)?;
+        Some(RunOutage {
+            length: longest.outage.length(),
+            slots: longest.slots(),
+            first_step: operations.step_at(longest.outage.from),
+            last_step: (!longest.is_endless(trace)).then(|| operations.step_at(longest.outage.to)),
+            is_from_wait: true,
         })
     }
 }
@@ -187,7 +199,8 @@ impl ProcedureDryRun {
             Box::new(Rc::clone(&observer)),
             &mut sampler,
         );
-        let RunLog { operations: clock, step_starts, lost_writes, failed_steps } = log;
+        let RunLog { operations: clock, step_starts, lost_writes, waiting_workloads, failed_steps } =
+            log;
         trial::count_events(&finished.summary);
 
         let mut layouts = Vec::new();
@@ -204,7 +217,9 @@ impl ProcedureDryRun {
         });
 
         let DryRunObserver { outages, moved, histories, membership } = &mut *observer.borrow_mut();
-        let service = outages.clone().into_trace(plan, finished.world.now()).service;
+        let trace = outages.clone().into_trace(plan, finished.world.now());
+        let trace = trace.with_workloads(waiting_workloads);
+        let service = &trace.service;
         let downtime = service.majority_history().downtime();
         let first_recovery = downtime.intervals().first().map_or(Time::ZERO, |&(_, to)| to);
         let is_new = |period: &OutagePeriod| {
@@ -216,8 +231,9 @@ impl ProcedureDryRun {
         let unserved =
             service.clients.downtime().filter(|it| it.service.served_by.is_none() && is_new(it));
         let data = finished.world.data_record();
+        let candidates = [RunOutage::longest(&outages, &clock), RunOutage::of_wait(&trace, &clock)];
         let harm = RunHarm {
-            longest_outage: RunOutage::longest(&outages, &clock),
+            longest_outage: candidates.into_iter().flatten().max_by_key(|outage| outage.length),
             unserved_slots: outages.filter(|period| period.is_ongoing).slots(),
             switching_outage: RunOutage::longest(&unserved, &clock)
                 .map_or(Span::ZERO, |it| it.length),
@@ -262,6 +278,11 @@ impl OperationStartLog {
     pub(crate) fn started_by(&self, time: Time) -> &[(Time, usize)] {
         &self.0[..self.0.partition_point(|&(at, _)| at <= time)]
     }
+
+    /// Returns the index of the last operation that had begun at `time`.
+    pub(crate) fn step_at(&self, time: Time) -> usize {
+        self.started_by(time).last().map_or(0, |&(_, index)| index)
+    }
 }
 
 impl Sink for OperationStartLog {
@@ -296,6 +317,7 @@ struct RunLog {
     step_starts: Vec<Time>,
     /// The number for each workload.
     lost_writes: BTreeMap<String, usize>,
+    waiting_workloads: Vec<WorkloadSummary>,
     failed_steps: Vec<FailedStep>,
 }
 
@@ -316,6 +338,7 @@ impl SinkHooks for RunLog {
     fn inspect_unfinished_workload(&mut self, workload: &WorkloadDriver, world: &World) {
         let summary = workload.summary(world);
         self.lost_writes.insert(summary.name, summary.losses.len());
+        self.waiting_workloads.extend(trial::summary_if_waiting(workload, world));
     }
 
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {

@@ -39,6 +39,9 @@ pub(crate) struct LongOutage {
     /// Whether the outage exceeds every promised limit.
     #[serde(default)]
     pub(crate) is_unplanned: bool,
+    /// Whether the slots are served for some of it, but WAIT confirms no write.
+    #[serde(default)]
+    pub(crate) is_from_wait: bool,
 }
 
 /// The acknowledged data that the worst run has lost.
@@ -94,6 +97,7 @@ impl FaultFreeHarm {
             first_line: line_of(outage.first_step),
             last_line: outage.last_step.map(line_of),
             is_unplanned: outage.last_step.is_none() || outage.length > base.outage_limit(),
+            is_from_wait: outage.is_from_wait,
         });
 
         FaultFreeHarm {
@@ -131,7 +135,7 @@ fn worst_loss(
 
     let names = DisplayNames::with_prefix(&plan.roster);
     let (at, reason) = data_loss::first_loss(&trace, &names)?;
-    let step = log.started_by(at).last().map_or(0, |&(_, index)| index);
+    let step = log.step_at(at);
     Some(FaultFreeLoss {
         location: FailedLine::of(base, lines, step, worst.seed, seeds),
         keys: trace.data.lost().len(),

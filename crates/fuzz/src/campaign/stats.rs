@@ -127,8 +127,11 @@ pub struct SurvivalCaseResult {
     pub(crate) promises: BTreeMap<String, PromiseCount>,
     /// `None` if no workload was audited.
     pub(crate) clients: Option<ClientImpact>,
-    /// Whether some slot is not served at the end.
+    /// Whether some slot is not served at the end, or WAIT confirms no write to it.
     pub(crate) is_down: bool,
+    /// A sentence on the reason, if only the latter is true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) wait_reason: Option<String>,
     /// Whether the cluster may still have recovered from that by itself.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_undecided: bool,
@@ -163,6 +166,10 @@ pub struct SurvivalCaseResult {
 }
 
 impl SurvivalCaseResult {
+    pub(crate) fn is_unserved(&self) -> bool {
+        self.is_down && self.wait_reason.is_none()
+    }
+
     pub(crate) fn is_stuck(&self) -> bool {
         self.is_down && !self.is_undecided
     }

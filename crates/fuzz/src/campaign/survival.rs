@@ -200,17 +200,22 @@ impl Campaign {
         let is_partial_cut = survival.loss(seed).kind.partial_shape().is_some();
         let heal = trial.last_fault_at;
         let is_down_at_heal = outages.iter().any(|&(from, to)| from < heal && heal <= to);
-        let longest = outages.iter().map(|&(from, to)| to.since(from)).max();
+        let wait_harm = trial.wait_harm.as_ref();
+        let lengths = outages.iter().map(|&(from, to)| to.since(from));
+        let longest = lengths.chain(wait_harm.map(|harm| harm.length)).max();
+        let slots_down = count_slots_down(&downtime.filter(|period| period.to > start));
 
         // The clients of a domain's loss are on the other side, even if the majority is not.
-        let is_down = trial.result.report.harm().is_down;
+        let is_unserved = trial.result.report.harm().is_down;
+        let wait_reason = wait_harm.and_then(|harm| harm.endless_reason.clone());
 
         let mut result = SurvivalCaseResult {
             promises: stats.promises.clone(),
             clients,
-            is_down,
-            is_undecided: is_down && trial.recovery.end == RunEnd::OutOfTime,
-            slots_down: Some(count_slots_down(&downtime.filter(|period| period.to > start))),
+            is_down: is_unserved || wait_reason.is_some(),
+            wait_reason: wait_reason.filter(|_| !is_unserved),
+            is_undecided: is_unserved && trial.recovery.end == RunEnd::OutOfTime,
+            slots_down: Some(slots_down.max(wait_harm.map_or(0, |harm| harm.slots))),
             is_down_at_heal: is_partial_cut && is_down_at_heal,
             has_cli_hang: trial.has_cli_hang,
             longest_downtime_ms: Some(longest.unwrap_or_default().as_millis()),
@@ -222,9 +227,14 @@ impl Campaign {
         let fault = survival.loss(seed);
         if let Some(procedure) = self.base.as_ref().and_then(|base| base.procedure.as_ref()) {
             let promise = result.promises.get(AVAILABILITY_PROMISE);
-            let stays_down = result.is_stuck() || promise.is_some_and(|count| count.failed > 0);
+            let stays_down =
+                (is_unserved && result.is_stuck()) || promise.is_some_and(|count| count.failed > 0);
             if stays_down && survival.counts_outage(fault) {
                 result.weaknesses.push(Weakness::StaysDown);
+            }
+            let uses_wait = plan.workloads.iter().any(|workload| workload.settings.wait.is_some());
+            if uses_wait && result.is_stuck() && survival.counts_outage(fault) {
+                result.weaknesses.push(Weakness::Unconfirmed);
             }
             let cluster = procedure.final_cluster();
             result.weaknesses.extend(lasting_weaknesses(fault, cluster, trial, plan));

@@ -138,6 +138,10 @@ pub struct CampaignVerdict {
     pub(crate) is_survival: bool,
     /// The format of the campaign, if an earlier version of `sim` has stored its results.
     pub(crate) earlier_format: Option<u32>,
+    /// Whether the numbers of those results stand for test cases that cannot be generated.
+    pub(crate) has_retired_cases: bool,
+    /// Whether that version called a procedure EXPOSED even for a few milliseconds.
+    pub(crate) reports_any_exposure: bool,
 }
 
 impl CampaignVerdict {

@@ -12,6 +12,7 @@
 //! | up to 5 | several checks have false alarms, and a finding has the harm of its whole run |
 //! | up to 7 | clients stop with the last fault, and promises are not counted |
 //! | up to 14 | the scenarios have the passwords that the user has spelled out |
+//! | up to 15 | a write that WAIT does not confirm ends an outage |
 //!
 //! The format does not imply the generator, because releases up to 0.1.0 kept the generator of a
 //! campaign when they resumed it.
@@ -41,6 +42,10 @@ const LAST_RELEASE_WITH_GENERATOR_7: &str = "sim at commit 69b092f3";
 const LAST_FORMAT_WITHOUT_SHARD_SIZES: u32 = 5;
 /// The last format in which each address and hostname of a node counts as a host.
 const LAST_FORMAT_WITH_HOST_ALIASES: u32 = 10;
+/// The last format whose verdict counts an exposure of less than a second.
+const LAST_FORMAT_WITH_ANY_EXPOSURE: u32 = 13;
+/// The last format that measures the outages of a procedure only once.
+const LAST_FORMAT_WITH_ONE_KIND_OF_CLIENT: u32 = 14;
 
 pub(super) const LAST_FORMAT_WITH_PASSWORDS: u32 = 14;
 
@@ -215,6 +220,8 @@ pub(super) fn has_same_bounds(
 /// Limits `verdict` to the promises that the stored campaign has checked.
 pub(super) fn restore_promises(state: &CampaignState, verdict: &mut CampaignVerdict) {
     verdict.use_stored_promises(&state.stats, state.version);
+    verdict.has_retired_cases = state.retired_cases.is_some();
+    verdict.reports_any_exposure = state.version <= LAST_FORMAT_WITH_ANY_EXPOSURE;
 
     // The first generator ignored the script, so its verdict does not depend on those promises.
     if state.retired_cases == Some(RetiredCases::Generator(1)) {
@@ -237,7 +244,9 @@ pub(super) fn convert(state: &mut CampaignState) {
     if cache.findings.is_empty() {
         cache.findings.extend(cache.shrunk.keys().map(|key| (key.clone(), Vec::new())));
     }
-    convert_stats(&mut state.stats);
+    if state.version <= LAST_FORMAT_WITH_ONE_KIND_OF_CLIENT {
+        convert_stats(&mut state.stats);
+    }
 }
 
 fn convert_stats(stats: &mut CampaignStats) {

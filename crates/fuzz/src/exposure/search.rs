@@ -307,7 +307,8 @@ fn violated_in_other_cases(
     for (index, promise) in procedure.promises.iter().enumerate() {
         let has_failed = |case: &SurvivalCaseResult| {
             let count = case.promises.get(&promise.text);
-            count.is_some_and(|count| count.failed > 0) || (promise.is_implicit && case.is_down)
+            count.is_some_and(|count| count.failed > 0)
+                || (promise.is_implicit && case.is_unserved())
         };
         let is_fatal = |nodes: &[NodeNo]| {
             let tried = survival.representative(nodes);

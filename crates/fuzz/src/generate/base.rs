@@ -7,7 +7,7 @@ use crate::base::promises::{AVAILABILITY_PROMISE, is_availability_promise, is_cl
 use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, UserScript};
 use crate::base::topology::Topology;
-use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX};
+use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX, max_recovery_time};
 use crate::generate::{NODE_TIMEOUT_DIRECTIVE, choose, default_workload, one_in, random_in_range};
 use crate::profile::Profile;
 use crate::trial;
@@ -134,8 +134,28 @@ impl BaseScenario {
         let first_fault = faults.next().map_or(usize::MAX, |line| line.span.start);
         let steps = &mut file.script.value.steps;
         let index = steps.iter().take_while(|entry| entry.span.end <= first_fault).count();
-        steps.insert(index, Located::new(ScriptStep::Line(AVAILABILITY_PROMISE.to_owned())));
+        let promises =
+            [AVAILABILITY_PROMISE.to_owned()].into_iter().chain(self.wait_promises(first_fault));
+        steps.splice(index..index, promises.map(|line| Located::new(ScriptStep::Line(line))));
         Ok(BaseScenario::of(file)?.derived_from(&self))
+    }
+
+    /// Returns a promise that the outages end, for each workload with WAIT that the script does not
+    /// start after `offset`. A master can serve its slots, and yet confirm none of their writes.
+    fn wait_promises(&self, offset: usize) -> Vec<String> {
+        let limit = max_recovery_time(self.timeout, self.restart_time).as_millis();
+        let mut promises = Vec::new();
+        for Located { value: workload, .. } in &self.file.workload {
+            let name = &workload.name.value;
+            let is_start = |step: &Step| matches!(step, Step::StartWorkload(it) if it == name);
+            let mut lines = self.script.iter().flat_map(|script| &script.lines);
+            let starts_later =
+                lines.any(|line| line.span.start > offset && line.step_matches(is_start));
+            if workload.wait.is_some() && !starts_later && !self.has_outage_limit() {
+                promises.push(format!("expect workload {name} longest-outage-ms < {limit}"));
+            }
+        }
+        promises
     }
 
     /// Classifies the lines of the script, and applies its setup steps to the topology. Does

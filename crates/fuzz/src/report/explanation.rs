@@ -165,9 +165,11 @@ fn slot_of_longest_outage(trace: &Trace<'_>, since: Time) -> Option<Slot> {
 /// Returns the first sentence of the answer about an outage, followed by its longest phase.
 fn outage_reason(trace: &Trace<'_>, answer: &why::Answer) -> Option<String> {
     let mut sentences = vec![first_sentence(answer)?];
-    sentences.extend(
-        answer.from.and_then(|from| summary::longest_phase_remark(trace, from, &answer.names)),
-    );
+    // The phases of a failover do not include the time for which WAIT has failed.
+    let wait_outages = trace.wait_outages();
+    let from = answer.from.filter(|&from| wait_outages.iter().all(|it| it.period.start != from));
+    sentences
+        .extend(from.and_then(|from| summary::longest_phase_remark(trace, from, &answer.names)));
     Some(sentences.join(" "))
 }
 

@@ -16,6 +16,8 @@ pub(crate) const ENDLESS: u64 = u64::MAX;
 const RESOLUTION_MS: u64 = 10;
 
 const ENDLESS_PREFIX: &str = "endless: ";
+/// The reason of an outage that never ends although a master serves the slots.
+pub(crate) const WAIT_REASON: &str = "too few replicas for WAIT";
 
 /// A kind of harm to clients. The variants are in the order in which their examples are shown.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -107,17 +109,25 @@ pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial, setup_end: Time) -> Impa
     let downtime = &trial.majority_downtime;
     let mut outages = downtime.intervals();
     outages.retain(|&(from, to)| to > setup_end && to.since(from) >= LONG_STALL);
-    let Some(&(_, last_end)) = outages.last() else { return impacts };
 
-    let is_stuck = trial.recovery.end == RunEnd::Stuck;
-    if let Some(reason) = trial.recovery.reasons.first().filter(|_| is_stuck) {
-        impacts.insert(ImpactKind::Endless(reason.kind.name().to_owned()), ENDLESS);
-    }
-    let size = |length: Span| {
-        if is_stuck { ENDLESS } else { length.as_millis() / RESOLUTION_MS * RESOLUTION_MS }
+    let is_stuck = !outages.is_empty() && trial.recovery.end == RunEnd::Stuck;
+    let wait_harm = trial.wait_harm.as_ref();
+    let endless_reason = match trial.recovery.reasons.first() {
+        Some(reason) if is_stuck => Some(reason.kind.name()),
+        _ => wait_harm.filter(|harm| harm.endless_reason.is_some()).map(|_| WAIT_REASON),
     };
-    let longest = outages.iter().map(|&(from, to)| to.since(from)).max().unwrap_or_default();
-    impacts.insert(ImpactKind::Outage, size(longest));
+    if let Some(reason) = endless_reason {
+        impacts.insert(ImpactKind::Endless(reason.to_owned()), ENDLESS);
+    }
+
+    let size = |length: Span, is_endless| {
+        if is_endless { ENDLESS } else { length.as_millis() / RESOLUTION_MS * RESOLUTION_MS }
+    };
+    let lengths = outages.iter().map(|&(from, to)| to.since(from));
+    if let Some(longest) = lengths.chain(wait_harm.map(|harm| harm.length)).max() {
+        impacts.insert(ImpactKind::Outage, size(longest, is_stuck || endless_reason.is_some()));
+    }
+    let Some(&(_, last_end)) = outages.last() else { return impacts };
 
     // A filter for messages expires without a record.
     let ends = plan
@@ -127,7 +137,7 @@ pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial, setup_end: Time) -> Impa
     let faults_end = ends.fold(trial.last_fault_at.max(setup_end), Time::max);
     let is_lingering = downtime.is_ongoing() || last_end > faults_end + timeout;
     if is_lingering && !trial.has_lasting_fault {
-        impacts.insert(ImpactKind::LingeringOutage, size(last_end.since(faults_end)));
+        impacts.insert(ImpactKind::LingeringOutage, size(last_end.since(faults_end), is_stuck));
     }
     impacts
 }

@@ -22,6 +22,7 @@ pub(crate) mod replicas;
 pub(crate) mod server_evidence;
 pub(crate) mod signature;
 pub(crate) mod statistics;
+mod wait_harm;
 
 pub use crate::trial::coverage::{BlindSpots, CoveragePoint};
 pub use crate::trial::experiment::{Experiment, PairedFailures};
@@ -43,6 +44,7 @@ use crate::trial::differences::DifferenceNames;
 use crate::trial::node_history::NodeHistories;
 use crate::trial::promise::{PromiseLog, failed_step, is_promise};
 use crate::trial::signature::Signature;
+pub(crate) use crate::trial::wait_harm::{WaitHarm, summary_if_waiting};
 use crate::trigger::EventLog;
 use sim_analysis::trace::{OutageRecorder, Trace};
 use sim_analysis::trial::{Recovery, RunEnd};
@@ -104,6 +106,8 @@ pub(crate) struct LoggedTrial {
     pub(crate) setup_end: Option<Time>,
     /// The downtime on the majority side. It is empty unless the run has recorded the service.
     pub(crate) majority_downtime: Downtime,
+    /// The worst outage that WAIT has caused in such a run, after the setup.
+    pub(crate) wait_harm: Option<WaitHarm>,
     /// The judgement of such a run, if it ends during an outage or a master has dropped a replica.
     pub(crate) recovery: Recovery,
     /// Whether a path is impaired at the end, or a node has stopped for good or lost its ID since the setup.
@@ -317,16 +321,15 @@ impl TrialObserver {
         TrialObserver { outages: Some(OutageRecorder::new(plan)), ..TrialObserver::default() }
     }
 
-    /// Returns the downtime on the majority side up to `now`, and the judgement of the run.
-    fn judge(&mut self, plan: &Plan, now: Time) -> (Downtime, Recovery) {
-        let Some(recorder) = self.outages.take() else { return Default::default() };
-        let trace = recorder.into_trace(plan, now);
+    /// Returns the downtime on the majority side, and the judgement of the run.
+    fn judge(&self, trace: &Trace<'_>) -> (Downtime, Recovery) {
+        let Trace { plan, ended_at: now, .. } = *trace;
         let downtime = trace.service.majority_history().downtime();
         if !downtime.is_ongoing() && !self.has_dropped_replica {
             return (downtime, Recovery::default());
         }
 
-        let mut recovery = Recovery::of(&trace, Time::ZERO);
+        let mut recovery = Recovery::of(trace, Time::ZERO);
         let mut timers =
             plan.all_configs().map(|config| Timing::new(config.version, config.node_timeout));
         if timers.all(|timing| now.since(self.last_record_at) >= timing.max_idle_interval().span())
@@ -417,9 +420,16 @@ fn build_logged_trial(
     plan: &Plan,
     finished: Finished,
     mut observer: TrialObserver,
-    promises: PromiseLog<'_>,
+    mut promises: PromiseLog<'_>,
 ) -> LoggedTrial {
-    let (majority_downtime, mut recovery) = observer.judge(plan, finished.world.now());
+    let trace = observer.outages.take().map(|recorder| {
+        let workloads = std::mem::take(&mut promises.waiting_workloads);
+        recorder.into_trace(plan, finished.world.now()).with_workloads(workloads)
+    });
+    let (majority_downtime, mut recovery) =
+        trace.as_ref().map(|trace| observer.judge(trace)).unwrap_or_default();
+    let setup_end = promises.setup_end.unwrap_or(Time::ZERO);
+    let wait_harm = trace.and_then(|trace| WaitHarm::of(&trace, setup_end));
     recovery.note_restart_loops(finished.restart_loops);
     let TrialObserver {
         coverage,
@@ -457,6 +467,7 @@ fn build_logged_trial(
         schedule_start: promises.schedule_start,
         setup_end: promises.setup_end,
         majority_downtime,
+        wait_harm,
         recovery,
         has_lasting_fault,
         last_fault_at,

@@ -147,6 +147,8 @@ pub(crate) struct PromiseLog<'a> {
     /// Whether to fill in `workloads`, which takes an audit of all writes.
     pub(super) should_audit: bool,
     pub(super) workloads: Vec<WorkloadSummary>,
+    /// The workloads that use WAIT, without an audit.
+    pub(super) waiting_workloads: Vec<WorkloadSummary>,
     pub(super) setup_end: Option<Time>,
     pub(super) schedule_start: Option<Time>,
 }
@@ -160,6 +162,7 @@ impl<'a> PromiseLog<'a> {
             warnings,
             should_audit: false,
             workloads: Vec::new(),
+            waiting_workloads: Vec::new(),
             setup_end: None,
             schedule_start: None,
         }
@@ -217,6 +220,7 @@ impl SinkHooks for PromiseLog<'_> {
         if self.should_audit {
             self.workloads.push(workload.summary(world));
         }
+        self.waiting_workloads.extend(trial::summary_if_waiting(workload, world));
     }
 
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {

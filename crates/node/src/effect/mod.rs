@@ -10,6 +10,7 @@
 pub(crate) mod admission;
 pub(crate) mod differences;
 pub(crate) mod end;
+pub(crate) mod exit_reason;
 pub(crate) mod key_log;
 pub(crate) mod memory;
 pub(crate) mod notice;

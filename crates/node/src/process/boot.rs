@@ -10,6 +10,7 @@ use crate::bus::nodes_conf::{NodesConf, NodesConfError};
 use crate::bus::view_notices::NoticeBatch;
 use crate::clients::client::ClientRegistry;
 use crate::config::Mode;
+use crate::effect::exit_reason::{ExitReason, FatalError};
 use crate::effect::{Ctx, Effect, Exit, LinkId, Notice};
 use crate::persistence::storage::LUA_IS_A_MODULE;
 use crate::process::server::ServerState;
@@ -423,15 +424,16 @@ impl Node {
     }
 
     fn abort_startup(&mut self, ctx: &mut Ctx<'_>, fatal: &StartupError) {
-        match fatal {
+        let error = match fatal {
             // `can_listen` has already logged the error.
-            StartupError::Address => {}
+            StartupError::Address => FatalError::Address,
             // A real server prints this to stderr, before it opens its log.
             StartupError::BusProtection => {
                 let title =
                     format_args!("*** FATAL CONFIG FILE ERROR (Redis {}) ***", self.config.version);
                 self.log_early(ctx, Level::Warning, title);
                 self.log_early(ctx, Level::Warning, format_args!("{UNMET_BUS_PROTECTION}"));
+                FatalError::BusProtection
             }
             StartupError::Port => {
                 warning!(
@@ -440,20 +442,30 @@ impl Node {
                     "Redis port number too high. Cluster communication port is 10,000 port numbers \
                      higher than your Redis port. Your Redis port number must be 55535 or less."
                 );
+                FatalError::Port
             }
             StartupError::NodesConf(error @ NodesConfError::Corrupted) => {
                 warning!(self, ctx, "{error}");
+                FatalError::CorruptNodesConf(error.to_string())
             }
             StartupError::NodesConf(NodesConfError::Crash(fault)) => {
                 return self.crash(ctx, fault.clone());
             }
-        }
-        self.exit_at_startup(ctx);
+        };
+        self.exit_at_startup(ctx, error);
+    }
+
+    /// Returns the reason why the process is ending, unless a user has asked for that.
+    #[must_use]
+    pub fn exit_reason(&self) -> Option<ExitReason> {
+        let error = self.process.fatal_error.as_deref()?.clone();
+        Some(ExitReason { version: self.config.version, error })
     }
 
     /// Exits with an error status before the node has served any client.
-    pub(crate) fn exit_at_startup(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn exit_at_startup(&mut self, ctx: &mut Ctx<'_>, error: FatalError) {
         self.process.stage = BootStage::Ended;
+        self.process.fatal_error = Some(Box::new(error));
         ctx.out.effects.push(Effect::Exit(Exit::Fatal));
     }
 

@@ -6,6 +6,7 @@
 
 use crate::Node;
 use crate::effect::end::CrashCause;
+use crate::effect::exit_reason::FatalError;
 use crate::effect::{Ctx, Effect, Exit};
 use crate::process::BootStage;
 use sim_core::text::{Level, Role};
@@ -27,6 +28,16 @@ impl Node {
             // second crash.
             self.log_crash_cause(ctx, &CrashCause::Segfault(0x48));
         }
+
+        let error = match fault {
+            _ if self.process.stage == BootStage::ReadingNodesConf => {
+                Some(FatalError::CrashInNodesConf)
+            }
+            // This is nearly always the scenario's own fault, and the address explains nothing.
+            CrashCause::Segfault(_) => None,
+            _ => Some(FatalError::Crash(fault)),
+        };
+        self.process.fatal_error = error.map(Box::new);
         self.process.stage = BootStage::Ended;
         ctx.out.effects.push(Effect::Exit(Exit::Crash));
     }

@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use crate::bus::FormedCluster;
 use crate::config::Config;
+use crate::effect::exit_reason::FatalError;
 use crate::persistence::write_load::WriteLoad;
 use crate::process::idle_cron::IdleCron;
 use sim_core::text::FileText;
@@ -111,6 +112,7 @@ pub(crate) struct ProcessInfo {
     pub(crate) ip: IpAddr,
     pub(crate) started: Millis,
     pub(crate) stage: BootStage,
+    fatal_error: Option<Box<FatalError>>,
     /// True if the node has been restarted.
     is_restarted: bool,
     /// The files on disk that have not been read yet.
@@ -146,6 +148,7 @@ impl ProcessInfo {
             ip: boot.ip,
             started: now,
             stage: BootStage::ReadingConfig,
+            fatal_error: None,
             is_restarted: boot.incarnation > 0,
             honours_fsync: !boot.disk.ignores_syncs,
             slow_fsync: Span::ZERO,

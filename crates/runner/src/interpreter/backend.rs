@@ -135,10 +135,10 @@ pub trait Backend<'p> {
             .filter(|line| line.contains("Manual failover timed out"))
             .count()
     }
-    /// Announces that `last_log_line` may be called until the current process jobs are complete.
-    fn keep_last_log_lines(&mut self) {}
-    /// Returns the last line that a node has logged.
-    fn last_log_line(&self, node: NodeNo) -> String;
+    /// Returns the reason why a server has exited before it accepted clients.
+    fn startup_error(&self, node: NodeNo) -> String {
+        self.view().exit_reason(node).unwrap_or_default()
+    }
     /// Executes `log NODES`.
     fn show_logs(&mut self, _nodes: &[NodeNo]) -> RunResult {
         Ok(())

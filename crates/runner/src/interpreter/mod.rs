@@ -64,8 +64,8 @@ pub use crate::interpreter::view::{ClusterView, KeyValue, PeerEntry, PingReply, 
 pub use crate::interpreter::waits::WaitGoal;
 pub use crate::interpreter::warnings::PendingWarning;
 pub(crate) use conditions::{
-    RedirectScope, ServingTopology, UnservedReason, WatchedCondition, is_unserved, long_pause,
-    status_name,
+    RedirectScope, ServingTopology, UnservedReason, WatchedCondition, describe_status, is_unserved,
+    long_pause, status_name,
 };
 pub(crate) use outcomes::{
     FORGET_BLACKLIST_TTL, LAST_SLOT_HINT, SETSLOT_ON_REPLICA, short_name, unknown_node_in,
@@ -575,7 +575,9 @@ impl dyn Backend<'_> + '_ {
                 let mut stream = self.script().seed.stream(RngPurpose::Script, number, 0);
                 self.advance(begin + stream.span(range.low, range.high))?;
             }
-            Step::WaitUntil(..) if step.is_auto_wait() => skip_reason = self.auto_wait()?,
+            Step::WaitUntil(_, limit) if step.is_auto_wait() => {
+                skip_reason = self.auto_wait(*limit)?
+            }
             Step::WaitUntil(condition, within) => {
                 skip_reason = self.wait_until(condition, *within)?
             }

@@ -158,9 +158,6 @@ impl dyn Backend<'_> + '_ {
             }
         };
 
-        if tasks.iter().any(|&(task, _)| task == Task::AwaitPorts) {
-            self.keep_last_log_lines();
-        }
         self.continue_job(ProcessJob { grace_deadline, ..ProcessJob::new(step, tasks) })?;
         self.schedule_restart(step);
         // A kill can be the exit that another job is waiting for.
@@ -169,7 +166,6 @@ impl dyn Backend<'_> + '_ {
 
     /// Gives each node a job of its own, so that none waits for the exit of another.
     fn restart_concurrently(&mut self, step: &PlannedStep, nodes: &[NodeNo]) -> RunResult {
-        self.keep_last_log_lines();
         for &node in nodes {
             let tasks = for_each_node(&[Task::Restart, Task::AwaitPorts], &[node]);
             self.continue_job(ProcessJob::new(step, tasks))?;
@@ -345,7 +341,7 @@ impl dyn Backend<'_> + '_ {
     /// Returns the error for a server that has exited before it accepted clients.
     pub(crate) fn failed_start(&self, node: NodeNo, span: ByteSpan) -> Halt {
         let message = format!("node {} did not start", self.plan().name(node));
-        let reason = self.last_log_line(node);
+        let reason = self.startup_error(node);
         let hint = reason.contains("Failed listening").then(|| BIND_HINT.to_owned());
         Halt::Failed(Ending::Impossible, Diagnostic::new(message, span, reason).maybe_hint(hint))
     }

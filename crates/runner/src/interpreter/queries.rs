@@ -7,7 +7,7 @@ use crate::halt::{Halt, RunResult};
 use crate::interpreter::client::{NoReply, StepClient};
 use crate::interpreter::replies::{self, RoundResult};
 use crate::interpreter::warnings::PendingWarning;
-use crate::interpreter::{Backend, StateAtFailure, StepRemark, status_name};
+use crate::interpreter::{Backend, StateAtFailure, StepRemark, describe_status};
 use crate::record::RecordEvent;
 use sim_core::{Args, Reply, Span, Time, args};
 use sim_engine::{NEVER, NodeNo, ProcessStatus};
@@ -177,7 +177,7 @@ impl dyn Backend<'_> + '_ {
         let silent = nodes.iter().find(|&&node| self.status(node) != ProcessStatus::Running);
         match silent {
             Some(&node) => {
-                let status = status_name(self.status(node));
+                let status = describe_status(&*self.view(), node);
                 format!("no reply: {} is {status}", self.plan().name(node))
             }
             None => "no reply".to_owned(),
@@ -194,7 +194,7 @@ impl dyn Backend<'_> + '_ {
             return "no reply".to_owned();
         };
         let name = self.plan().name(node);
-        format!("no reply from {name}, which is {}", status_name(self.status(node)))
+        format!("no reply from {name}, which is {}", describe_status(&*view, node))
     }
 
     /// Runs a query the requested number of times. The inner error describes the first unexpected
@@ -290,7 +290,11 @@ impl dyn Backend<'_> + '_ {
         Some(PendingWarning {
             kind: WarningKind::WeakCheck,
             message: "`on all` skips the nodes that are not running",
-            label: format!("{} is {}", self.plan().name(node), status_name(self.status(node))),
+            label: format!(
+                "{} is {}",
+                self.plan().name(node),
+                describe_status(&*self.view(), node)
+            ),
             hint: "write `expect all running`, or list the nodes".to_owned(),
         })
     }

@@ -90,9 +90,6 @@ impl<'p> Backend<'p> for Fake<'p> {
     fn file(&self, _: NodeNo, _: NodeFile) -> Option<String> {
         unreachable!()
     }
-    fn last_log_line(&self, _: NodeNo) -> String {
-        unreachable!()
-    }
     fn start_when_down(&mut self, _: NodeNo) {
         unreachable!()
     }

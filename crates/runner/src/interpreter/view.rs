@@ -52,6 +52,8 @@ impl PingReply {
 pub trait ClusterView {
     /// Returns the state of a node's process.
     fn status(&self, node: NodeNo) -> ProcessStatus;
+    /// Returns the reason why a node is down, if its server has exited with an error.
+    fn exit_reason(&self, node: NodeNo) -> Option<String>;
     /// Returns a node's current address in the scenario.
     fn address(&self, node: NodeNo) -> SocketAddr;
     /// Returns a node's ID. If the node is down, the ID is read from its nodes.conf.

@@ -3,9 +3,9 @@
 use crate::halt::RunResult;
 use crate::interpreter::Backend;
 use crate::interpreter::warnings::PendingWarning;
-use crate::record::{self, RecordEvent};
+use crate::record::{self, RecordEvent, describe_wait};
 use sim_core::Span;
-use sim_engine::{Counter, WorkloadSummary};
+use sim_engine::{ClientOutage, Counter, WorkloadSummary};
 use sim_scenario::WarningKind;
 use sim_scenario::condition::Comparison;
 use sim_scenario::durations::human_readable;
@@ -121,20 +121,21 @@ impl dyn Backend<'_> + '_ {
         else {
             return Ok(());
         };
-        if longest < limit {
+        if longest.length() < limit {
             return Ok(());
         }
         let label = format!(
-            "an outage has not ended after {}, so it counts as endless",
-            human_readable(longest)
+            "an outage has not ended after {}{}, so it counts as endless",
+            human_readable(longest.length()),
+            describe_wait(longest)
         );
         self.script().fail_expectation("this expectation is not met", label)
     }
 
     /// Fails a comparison that holds so far, but depends on how far `counter` grows.
     fn fail_for_open_counter(&self, summary: &WorkloadSummary, counter: Counter) -> RunResult {
-        if is_downtime(counter) {
-            let length = human_readable(longest_open_outage(summary).unwrap_or_default());
+        if let Some(outage) = longest_open_outage(summary).filter(|_| is_downtime(counter)) {
+            let length = human_readable(outage.length()) + &describe_wait(outage);
             let reason = format!("an outage has lasted {length}, and no write has ended it");
             let hint =
                 "keep the workload running until the cluster has recovered, and a little longer";
@@ -205,9 +206,9 @@ fn is_loss(counter: Counter) -> bool {
     )
 }
 
-fn longest_open_outage(summary: &WorkloadSummary) -> Option<Span> {
+fn longest_open_outage(summary: &WorkloadSummary) -> Option<&ClientOutage> {
     let open = summary.outages.iter().filter(|outage| !outage.recovered);
-    open.map(|outage| outage.to.since(outage.from)).max()
+    open.max_by_key(|outage| outage.length())
 }
 
 fn describe_counter(summary: &WorkloadSummary, counter: Counter, value: u64) -> String {
@@ -216,8 +217,9 @@ fn describe_counter(summary: &WorkloadSummary, counter: Counter, value: u64) -> 
         Counter::Lost => format!("{} {were} lost", plural(value as usize, "confirmed write")),
         Counter::Refused => format!("{} {were} refused", plural(value as usize, "write")),
         Counter::LongestOutage => {
-            let longest = summary.outages.iter().max_by_key(|outage| outage.to.since(outage.from));
-            let length = human_readable(Span::millis(value));
+            let longest = summary.outages.iter().max_by_key(|outage| outage.length());
+            let reason = longest.map(describe_wait).unwrap_or_default();
+            let length = human_readable(Span::millis(value)) + &reason;
             if longest.is_some_and(|outage| !outage.recovered) {
                 return format!("an outage had not ended after {length}");
             }

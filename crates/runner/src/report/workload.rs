@@ -1,6 +1,6 @@
 //! The human-readable summary of a workload's results.
 
-use crate::record::WorkloadOutcome;
+use crate::record::{WorkloadOutcome, describe_wait};
 use sim_core::{SharedSort, Span};
 use sim_engine::{Counter, NodeNo, WorkloadSummary, WriteLossCause, WriteLossEvent};
 use sim_scenario::durations::human_readable;
@@ -124,6 +124,7 @@ fn describe_loss_event(event: &WriteLossEvent, nodes: &[String]) -> String {
         WriteLossCause::Restart(node) => format!("the restart of {}", name(node)),
         WriteLossCause::Exit(node) => format!("the exit of {}", name(node)),
         WriteLossCause::Flush(node) => format!("a flush of {}", name(node)),
+        WriteLossCause::Migration(node) => format!("the migration to {}", name(node)),
         WriteLossCause::Unknown(node) => format!("{}, for an unknown reason", name(node)),
     };
     format!("{} lost by {cause_text} (+{})", event.lost, human_readable(Span(event.at.0)))
@@ -147,11 +148,13 @@ fn outages(summary: &WorkloadSummary) -> Vec<String> {
     }
 
     for outage in outages {
-        let duration = human_readable(outage.to.since(outage.from));
+        let duration = human_readable(outage.length());
         let begin = human_readable(Span(outage.from.0));
         let ongoing = if outage.recovered { "" } else { ", ongoing" };
+        let begins_with_wait = outage.unconfirmed.first().is_some_and(|it| it.start == outage.from);
+        let reason = if begins_with_wait { describe_wait(outage) } else { String::new() };
         lines.push(format!(
-            "slots {}-{}: {duration} from +{begin}{ongoing}",
+            "slots {}-{}: {duration} from +{begin}{ongoing}{reason}",
             outage.first, outage.last
         ));
     }

@@ -69,6 +69,9 @@ struct WriteOutageRecord {
     from_us: u64,
     to_us: u64,
     recovered: bool,
+    /// The part of the outage in which WAIT confirmed no write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unconfirmed_us: Option<u64>,
 }
 
 /// Builds the record of a lost write.
@@ -104,6 +107,7 @@ fn cause_record(cause: WriteLossCause, plan: &Plan) -> LossCauseRecord {
         WriteLossCause::Restart(node)
         | WriteLossCause::Exit(node)
         | WriteLossCause::Flush(node)
+        | WriteLossCause::Migration(node)
         | WriteLossCause::Unknown(node) => {
             record.node = Some(plan.name(node));
         }
@@ -131,6 +135,7 @@ pub(super) fn workload_record(summary: &WorkloadSummary, plan: &Plan) -> Workloa
         from_us: outage.from.0,
         to_us: outage.to.0,
         recovered: outage.recovered,
+        unconfirmed_us: Some(outage.unconfirmed_time().0).filter(|&time| time > 0),
     });
     WorkloadRecord {
         name: summary.name.clone(),

@@ -55,7 +55,7 @@ impl<'a> Backend<'a> for Runner<'a> {
                 self.allow_early_exit(index);
                 self.watch_quick_return(index)?;
                 self.logs.borrow_mut().set_current_step(index);
-                self.update_log_subscription(self.script.timers.awaits_processes());
+                self.update_log_subscription();
             }
             ScriptEvent::Starting => self.terminal_host().show_background()?,
             ScriptEvent::RedisCli(cli) => {
@@ -168,14 +168,6 @@ impl<'a> Backend<'a> for Runner<'a> {
                 (!text.is_empty()).then_some(text)
             }
         }
-    }
-
-    fn keep_last_log_lines(&mut self) {
-        self.update_log_subscription(true);
-    }
-
-    fn last_log_line(&self, node: NodeNo) -> String {
-        self.logs.borrow().last_line(node).to_owned()
     }
 
     fn show_logs(&mut self, nodes: &[NodeNo]) -> RunResult {

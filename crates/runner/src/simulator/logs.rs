@@ -32,8 +32,6 @@ pub(crate) struct LogStore {
 #[derive(Debug, Clone, Default)]
 struct RetainedLog {
     lines: Vec<LogLine>,
-    /// The most recent line, which explains a failed start.
-    last: String,
     /// The number of lines that `log` steps have already shown.
     shown_count: usize,
     /// One past the index of the last `log` step for this node.
@@ -63,7 +61,6 @@ impl Observer for LogStore {
             fresh.push(line());
         }
         let log = &mut self.logs[node.index()];
-        text.clone_into(&mut log.last);
         if log.is_shown_from(self.step_index) {
             log.lines.push(line());
         }
@@ -119,12 +116,10 @@ impl LogStore {
         }
     }
 
-    /// Subscribes to the logs only if they may be shown, or may have to explain a failed start.
-    /// Returns true if the subscription has changed.
-    pub(crate) fn update_subscription(&mut self, awaits_start: bool) -> bool {
+    /// Subscribes to the logs only if they may be shown. Returns true if the subscription has changed.
+    pub(crate) fn update_subscription(&mut self) -> bool {
         let was_subscribed = !self.is_unsubscribed;
-        let is_needed = awaits_start
-            || self.unshown.is_some()
+        let is_needed = self.unshown.is_some()
             || self.logs.iter().any(|log| log.is_shown_from(self.step_index));
         self.is_unsubscribed = !is_needed;
         is_needed != was_subscribed
@@ -153,10 +148,6 @@ impl LogStore {
         for log in &mut self.logs {
             log.mark_shown(self.step_index);
         }
-    }
-
-    pub(crate) fn last_line(&self, node: NodeNo) -> &str {
-        &self.logs[node.index()].last
     }
 
     /// Returns a node's retained lines. This is the complete log if a step shows the whole file.
@@ -199,10 +190,9 @@ mod tests {
     fn subscribes_only_while_a_log_may_be_read() {
         let mut store = LogStore::new(2, &[], false);
         store.logs[1].keep_for_step(3, false);
-        for (step, awaits_start, expected) in [(3, false, true), (4, false, false), (5, true, true)]
-        {
+        for (step, expected) in [(3, true), (4, false)] {
             store.set_current_step(step);
-            store.update_subscription(awaits_start);
+            store.update_subscription();
             assert_eq!(store.subscription().log.is_some(), expected, "step {step}");
         }
     }
@@ -218,6 +208,6 @@ mod tests {
             let (event, cause) = (EventId::EXTERNAL, EventId::EXTERNAL);
             store.record(&WorldRecord { at: Time::ZERO, wall, event, cause, payload }, &ids);
         }
-        assert_eq!((store.logs[0].lines.len(), store.last_line(node)), (0, "third"));
+        assert!(store.logs[0].lines.is_empty());
     }
 }

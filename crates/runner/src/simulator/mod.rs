@@ -212,8 +212,8 @@ impl<'a> Runner<'a> {
         self.check_memory_budget()
     }
 
-    fn update_log_subscription(&mut self, awaits_start: bool) {
-        let has_changed = self.logs.borrow_mut().update_subscription(awaits_start);
+    fn update_log_subscription(&mut self) {
+        let has_changed = self.logs.borrow_mut().update_subscription();
         if has_changed {
             self.simulation.world.refresh_log_level();
         }

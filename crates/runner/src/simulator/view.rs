@@ -44,6 +44,10 @@ impl WorldView<'_> {
 }
 
 impl ClusterView for WorldView<'_> {
+    fn exit_reason(&self, node: NodeNo) -> Option<String> {
+        self.0.exit_reason(node).map(ToString::to_string)
+    }
+
     fn status(&self, node: NodeNo) -> ProcessStatus {
         self.0.status(node)
     }

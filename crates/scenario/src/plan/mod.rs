@@ -281,7 +281,8 @@ pub enum StepOrigin {
     OwnLine,
     /// A later step of a sequence, such as `restart` in `kill 7002, restart`.
     SameLine,
-    /// A wait that [`auto_wait`] has inserted. It has the span of the step that it waits for.
+    /// A wait that [`auto_wait`] or a what-if question has inserted. The former has the span of the step
+    /// that it waits for.
     AutoWait,
 }
 

@@ -38,6 +38,8 @@ pub struct Server {
     process: Option<Child>,
     is_paused: AtomicBool,
     has_crashed: AtomicBool,
+    /// Whether the last process has exited with an error code.
+    has_failed: bool,
 }
 
 impl Server {
@@ -66,6 +68,7 @@ impl Server {
             process: None,
             is_paused: AtomicBool::new(false),
             has_crashed: AtomicBool::new(false),
+            has_failed: false,
         })
     }
 
@@ -114,6 +117,7 @@ impl Server {
         self.process = Some(group.spawn(&mut command).map_err(cannot_run)?);
         self.is_paused.store(false, Ordering::Relaxed);
         self.has_crashed.store(false, Ordering::Relaxed);
+        self.has_failed = false;
         Ok(())
     }
 
@@ -154,11 +158,18 @@ impl Server {
     /// Returns true if the process has been spawned and has not exited.
     pub(crate) fn is_running(&mut self) -> bool {
         let Some(process) = &mut self.process else { return false };
-        let is_running = matches!(process.try_wait(), Ok(None));
-        if !is_running {
-            self.process = None;
-        }
-        is_running
+        let code = match process.try_wait() {
+            Ok(None) => return true,
+            Ok(Some(status)) => status.code(),
+            Err(_) => None,
+        };
+        self.has_failed = code.is_some_and(|code| code != 0);
+        self.process = None;
+        false
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        self.has_failed
     }
 
     /// Returns true if the server has never been launched.

@@ -21,6 +21,8 @@ use sim_scenario::listing::NodeLine;
 pub(crate) trait NodeSource {
     fn node_count(&self) -> usize;
     fn status(&self, node: NodeNo) -> ProcessStatus;
+    /// Returns the last line of output of a node that is down, if it has exited with an error code.
+    fn exit_reason(&self, node: NodeNo) -> Option<String>;
     /// Returns a node's address in the scenario.
     fn address(&self, node: NodeNo) -> SocketAddr;
     /// Returns the address in the scenario that a line of CLUSTER NODES refers to.
@@ -150,6 +152,10 @@ impl<'c> RealView<'c> {
 impl ClusterView for RealView<'_> {
     fn status(&self, node: NodeNo) -> ProcessStatus {
         self.source.status(node)
+    }
+
+    fn exit_reason(&self, node: NodeNo) -> Option<String> {
+        self.source.exit_reason(node).filter(|_| self.status(node) == ProcessStatus::Down)
     }
 
     fn address(&self, node: NodeNo) -> SocketAddr {

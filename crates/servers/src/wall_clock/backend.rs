@@ -276,7 +276,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         self.cluster.file(node, file)
     }
 
-    fn last_log_line(&self, node: NodeNo) -> String {
+    fn startup_error(&self, node: NodeNo) -> String {
         self.cluster.last_log_line(node)
     }
 

@@ -25,6 +25,10 @@ impl NodeSnapshot {
 }
 
 impl NodeSource for RealCluster<'_> {
+    fn exit_reason(&self, node: NodeNo) -> Option<String> {
+        self.has_failed(node).then(|| self.last_log_line(node))
+    }
+
     fn node_count(&self) -> usize {
         self.plan.nodes.len()
     }

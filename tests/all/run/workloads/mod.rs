@@ -13,6 +13,7 @@ use crate::support::size::sample;
 
 mod reach;
 mod undecided;
+mod wait;
 
 /// A sink that collects workload summaries and the completion time of each step.
 #[derive(Default)]

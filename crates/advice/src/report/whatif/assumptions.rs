@@ -11,6 +11,7 @@ use crate::settings;
 use crate::whatif::{self, Prediction};
 use sim_node::KnownDifference;
 use sim_runner::differences;
+use sim_scenario::units::plural;
 use sim_scenario::{Provenance, non_default_directives};
 
 /// The maximum number of settings to name in a text report.
@@ -74,6 +75,18 @@ fn fault_assumptions(prediction: &Prediction) -> Vec<String> {
     if prediction.restarts_immediately {
         assumed.push("a server restarts at once".to_owned());
     }
+    match whatif::restarts::added_count(&prediction.plan) {
+        0 => {}
+        1 => assumed.push("the changed node is restarted".to_owned()),
+        _ => assumed.push(
+            "the changed nodes are restarted in turn, replicas first, each once the cluster has settled"
+                .to_owned(),
+        ),
+    }
+    let unchanged = whatif::restarts::unchanged_nodes(&prediction.plan).len();
+    if unchanged > 0 {
+        assumed.push(format!("no restart applies the change on {}", plural(unchanged, "node")));
+    }
     if let Some(time) = prediction.move_time {
         assumed.push(format!("a node that moves is down for {}", approx_duration(time)));
     }
@@ -116,6 +129,9 @@ pub(super) fn shared_by_all_cases(predictions: &[&Prediction]) -> Vec<String> {
 
 /// Adds the reasons why a real cluster may contradict a headline.
 pub(super) fn with_caveats(mut headline: String, predictions: &[&Prediction]) -> String {
+    if let Some(restarts) = predictions.iter().find_map(|it| it.added_restarts()) {
+        headline = format!("{restarts} {headline}");
+    }
     if !unrecognised_settings(predictions).is_empty() {
         headline.insert_str(0, "UNCERTAIN: some settings were not understood. Without them: ");
     }

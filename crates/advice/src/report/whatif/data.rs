@@ -6,6 +6,7 @@ use crate::report::whatif::words::{WrappingWriter, approx_duration, slots_of, wr
 use crate::report::whatif::{WhatifCaseResult, WhatifReport};
 use crate::report::words::join_names;
 use crate::whatif::{self, Prediction, data};
+use sim_analysis::trace::describe_sync_failure;
 use sim_analysis::trace::format::approx_bytes;
 use sim_analysis::unknowns::{FASTEST_SPEED, SLOWEST_SPEED};
 use sim_engine::NodeNo;
@@ -77,10 +78,11 @@ pub(super) fn instant_data_assumption(prediction: &Prediction) -> Option<String>
     Some(format!("data {verbs} instantly"))
 }
 
-/// Returns a sentence, after a space, about the cases in which a resync loops.
-pub(super) fn looping_cases(tried: &[WhatifCaseResult]) -> String {
-    let looping = tried.iter().filter(|case| case.prediction.trial.runs_with_resync_loop() > 0);
-    let names = Vec::from_iter(looping.map(|case| case.name.clone()));
+/// Returns a sentence, after a space, about the cases in which a replica never syncs again.
+pub(super) fn unsynced_cases(tried: &[WhatifCaseResult]) -> String {
+    let unsynced =
+        tried.iter().filter(|case| case.prediction.trial.runs_with_unsynced_replica() > 0);
+    let names = Vec::from_iter(unsynced.map(|case| case.name.clone()));
     if names.is_empty() {
         return String::new();
     }
@@ -88,14 +90,30 @@ pub(super) fn looping_cases(tried: &[WhatifCaseResult]) -> String {
 }
 
 impl WhatifReport<'_> {
-    /// Returns the sentence that follows the verdict if a resync loops, or an empty string.
-    pub(super) fn resync_loop_sentence(&self) -> String {
+    /// Returns the sentence that follows the verdict if a replica never syncs, or an empty string.
+    pub(super) fn unsynced_replica_sentence(&self) -> String {
         let runs = self.prediction.trial.runs();
-        match self.prediction.trial.runs_with_resync_loop() {
+        match self.prediction.trial.runs_with_unsynced_replica() {
             0 => String::new(),
-            looping if looping == runs => " A replica never syncs again.".to_owned(),
-            looping => format!(" A replica never syncs again in {looping} of {runs} runs."),
+            count if count == runs => " A replica never syncs again.".to_owned(),
+            count => format!(" A replica never syncs again in {count} of {runs} runs."),
         }
+    }
+
+    /// Names the replicas whose sync fails for good, and the reason of the first.
+    pub(super) fn explain_sync_failures(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        let Prediction { plan, trial, .. } = self.prediction;
+        let mut runs = trial.results().iter();
+        let Some((run, (_, failure))) =
+            runs.find_map(|run| Some((run, run.sync_failures().next()?)))
+        else {
+            return Ok(());
+        };
+
+        let replicas = run.sync_failures().filter(|&(_, other)| other == failure);
+        let names = Vec::from_iter(replicas.map(|(node, _)| whatif::names::node(plan, node)));
+        let reason = describe_sync_failure(failure);
+        write_labelled(out, "Link", &format!("{} cannot sync: {reason}.", join_names(&names)))
     }
 
     /// Returns a sentence, with a space after it, on the save and the load that keep the master of

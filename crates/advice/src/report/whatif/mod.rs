@@ -94,6 +94,7 @@ impl WhatifReport<'_> {
         self.explain_key_loss(out)?;
         self.write_duration(out)?;
         self.explain_data(out)?;
+        self.explain_sync_failures(out)?;
         self.broken_links(out)?;
         self.reboot_note(inputs, out)?;
         self.advice(out)?;
@@ -110,12 +111,12 @@ impl WhatifReport<'_> {
         )
     }
 
-    /// Returns the verdict, together with any stall, loss of keys or looping resync.
+    /// Returns the verdict, together with any stall, loss of keys or replica that never syncs.
     fn outcome(&self) -> String {
         pods::stall_sentence(self.prediction)
             + &self.verdict()
             + &self.key_loss()
-            + &self.resync_loop_sentence()
+            + &self.unsynced_replica_sentence()
     }
 
     /// Returns the report's opening sentences, which state whether the cluster recovers.
@@ -132,6 +133,9 @@ impl WhatifReport<'_> {
             }
             FaultOutcome::NoImpact if self.prediction.stalls() => {
                 "All slots stay available up to that point.".to_owned()
+            }
+            FaultOutcome::NoImpact if trial.runs_with_unsynced_replica() > 0 => {
+                "All slots stay available.".to_owned()
             }
             FaultOutcome::NoImpact => {
                 format!("No impact on clients: {}.", self.explain_no_impact())

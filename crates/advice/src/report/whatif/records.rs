@@ -10,7 +10,7 @@ use crate::whatif::unknowns::Alternative;
 use crate::whatif::{Advice, FaultOutcome, Prediction, SortedSample, data, names, pods};
 use sim_analysis::remedy::{Change, Remedy};
 use sim_analysis::trace::OutageReason;
-use sim_analysis::trial::{Client, records_resyncs, write_rate};
+use sim_analysis::trial::{Client, Outcome, records_resyncs, write_rate};
 use sim_core::Span;
 use sim_runner::report::csv::write_row;
 use sim_runner::report::json::VERSION;
@@ -63,6 +63,7 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
             "separate_outages": prediction.separate_outages(Client::Staying, &prediction.most_affected()).median(),
             "same_as": prediction.equivalent_case,
             "advice": advice,
+            "runs_with_unsynced_replica": trial.runs_with_unsynced_replica(),
             "stalled_runs": pods::stalled_runs(trial),
             "observed": super::start::observations(prediction),
             "assumptions": super::assumptions::for_case(prediction),
@@ -110,7 +111,6 @@ pub fn csv(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
 
     for WhatifCaseResult { name, prediction } in tried {
         let trial = &prediction.trial;
-        let outages = |shards| micros(&trial.outage_of(Client::Staying, shards));
         let mut row = vec![
             name.clone(),
             verdict_id(prediction).to_owned(),
@@ -118,8 +118,8 @@ pub fn csv(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
             trial.recovered_runs().to_string(),
             slots(prediction, &prediction.affected_masters).to_string(),
         ];
-        row.extend(cells(Some(outages(&prediction.affected_masters))));
-        row.extend(cells(Some(outages(&prediction.unaffected_masters))));
+        row.extend(outage_cells(prediction, &prediction.affected_masters));
+        row.extend(outage_cells(prediction, &prediction.unaffected_masters));
         row.extend(cells(Some(trial.lost_writes())));
         row.push(slots(prediction, &trial.shards_losing_keys()).to_string());
 
@@ -140,6 +140,25 @@ fn column_names(field: &str) -> [String; 3] {
 fn cells(sample: Option<SortedSample<u64>>) -> [String; 3] {
     PERCENTILES.map(|(_, percent)| {
         sample.as_ref().map_or_else(String::new, |sample| sample.percentile(percent).to_string())
+    })
+}
+
+/// Returns the CSV cells of the longest outage of `shards`. One that outlasts its run ranks above all
+/// others, and has no figure.
+fn outage_cells(prediction: &Prediction, shards: &[usize]) -> [String; 3] {
+    const ENDLESS: Span = Span(u64::MAX);
+
+    let longest = |run: &Outcome| {
+        let lengths = shards.iter().map(|&shard| {
+            let availability = run.shards[shard].availability(Client::Staying);
+            if availability.is_served { availability.longest() } else { ENDLESS }
+        });
+        lengths.max().unwrap_or_default()
+    };
+    let sample = SortedSample::from_iter(prediction.trial.results().iter().map(longest));
+    PERCENTILES.map(|(_, percent)| match sample.percentile(percent) {
+        ENDLESS => String::new(),
+        length => length.as_micros().to_string(),
     })
 }
 

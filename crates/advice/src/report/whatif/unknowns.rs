@@ -157,9 +157,9 @@ fn summary(prediction: &Prediction, usual: &Prediction) -> Vec<&'static str> {
     } else if usual.stalls() {
         clauses.push("all pods are replaced");
     }
-    if prediction.trial.runs_with_resync_loop() > 0 {
+    if prediction.trial.runs_with_unsynced_replica() > 0 {
         clauses.push("a replica never syncs again");
-    } else if usual.trial.runs_with_resync_loop() > 0 {
+    } else if usual.trial.runs_with_unsynced_replica() > 0 {
         clauses.push("every replica syncs");
     }
 

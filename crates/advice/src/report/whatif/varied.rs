@@ -48,7 +48,7 @@ impl VariedSettingTable<'_> {
 
         let headline = self.headline()
             + &super::pods::stalled_cases(self.results)
-            + &super::data::looping_cases(self.results);
+            + &super::data::unsynced_cases(self.results);
         let headline = super::unknowns::with_other_outcomes(&headline, self.results);
         write_paragraph(out, &assumptions::with_caveats(headline, &predictions))?;
         super::unknowns::write_request(&predictions, out)?;

@@ -124,6 +124,7 @@ fn resync_column(predictions: &[&Prediction]) -> FigureColumn {
     let cells = predictions.iter().map(|Prediction { trial, .. }| {
         match (trial.full_resyncs().median(), trial.partial_resyncs().median()) {
             _ if trial.runs_with_resync_loop() > 0 => "loops".to_owned(),
+            _ if trial.runs_with_unsynced_replica() > 0 => "fails".to_owned(),
             (0, 0) => "-".to_owned(),
             (0, _) => "partial".to_owned(),
             (1, 0) => "full".to_owned(),

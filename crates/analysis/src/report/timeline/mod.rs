@@ -309,9 +309,8 @@ fn workload_summary(workload: &WorkloadSummary) -> String {
         count(refused)
     );
 
-    let outages = workload.outages.iter().map(|outage| outage.to.since(outage.from));
-    if let Some(longest) = outages.max() {
-        text += &format!(" Longest write outage: {}.", duration(longest));
+    if !workload.outages.is_empty() {
+        text += &format!(" Longest write outage: {}.", duration(workload.longest_outage()));
     }
     text
 }

@@ -74,6 +74,9 @@ pub fn describe_loss(names: &DisplayNames, cause: WriteLossCause, pronoun: &str)
             format!("{} exited, and no file or other node has {pronoun}", name(node))
         }
         WriteLossCause::Flush(node) => format!("{} deleted all its keys", name(node)),
+        WriteLossCause::Migration(node) => {
+            format!("the slot migrated to {} without {pronoun}", name(node))
+        }
         WriteLossCause::Unknown(node) => {
             format!("{} does not have {pronoun}, for an unknown reason", name(node))
         }

@@ -2,10 +2,10 @@
 
 use crate::trace::operations::{ClusterChange, NodeChange, UnfinishedOperation};
 use crate::trace::shard::{FailoverKind, PhaseKind, QuorumCount};
-use crate::trace::{TaskPeriod, Trace};
+use crate::trace::{TaskPeriod, Trace, WaitOutage};
 use sim_core::{Defect, SlotSet, Span, Time};
 use sim_engine::{NodeNo, Site};
-use sim_node::{Access, SyncFailure};
+use sim_node::{Access, ExitReason, SyncFailure};
 use sim_runner::FailedStep;
 
 #[derive(Debug, Clone)]
@@ -98,6 +98,8 @@ pub(super) enum SummaryFact<'s> {
     NoFailover,
     /// The replicas had not synced again when the run ended, or when they were promoted.
     SyncFailed(Vec<NodeNo>, SyncFailure),
+    /// The nodes have exited by themselves, at least once.
+    FatalExit(Vec<NodeNo>, &'s ExitReason),
     LongestResync {
         resync: TaskPeriod,
         /// The number of full resyncs that finished.
@@ -108,6 +110,7 @@ pub(super) enum SummaryFact<'s> {
     /// Some nodes were still saving, loading or trying to sync when the run ended.
     UnfinishedTasks,
     BriefDowntime,
+    WaitOutage(WaitOutage),
     SeveralClusters,
     SplitBrain,
     NoWritesLost,

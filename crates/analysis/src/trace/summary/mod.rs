@@ -36,6 +36,7 @@ const FACTS_MAX: usize = 16;
 const CHARS_MAX: usize = 820;
 const UNFINISHED_MAX: usize = 2;
 const FAILED_STEPS_MAX: usize = 2;
+const EXIT_REASONS_MAX: usize = 2;
 
 /// Formats the length of an outage or a phase. A single unit lets readers add the phases up.
 #[must_use]
@@ -187,7 +188,15 @@ fn final_facts<'s>(
     outages: &[Outage],
     events: &[TimedFact<'_>],
 ) -> Vec<SummaryFact<'s>> {
-    let mut facts = failed_sync_facts(trace, events);
+    let mut facts = Vec::new();
+    for (nodes, reason) in trace.exit_reasons.groups().into_iter().take(EXIT_REASONS_MAX) {
+        // A failed step is stated in any case, and may have the reason already.
+        let text = reason.to_string();
+        if trace.failed_steps.iter().all(|step| !step.sentence("").contains(&text)) {
+            facts.push(SummaryFact::FatalExit(nodes, reason));
+        }
+    }
+    facts.extend(failed_sync_facts(trace, events));
     facts.extend(tasks::final_facts(trace));
     if outages.last().is_some_and(|outage| outage.is_ongoing) {
         facts.extend(service::unannounced_promotion(trace));
@@ -211,6 +220,7 @@ fn final_facts<'s>(
     if outages.is_empty() {
         facts.push(SummaryFact::BriefDowntime);
     }
+    facts.extend(trace.longest_wait_outage(Time::ZERO).map(SummaryFact::WaitOutage));
     if has_several_clusters(trace) {
         facts.push(SummaryFact::SeveralClusters);
     }

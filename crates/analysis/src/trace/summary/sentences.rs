@@ -231,6 +231,9 @@ impl<'a> FactPrinter<'a> {
             SummaryFact::SyncFailed(nodes, failure) => {
                 format!("{} could not sync: {}", names.list(nodes), describe_sync_failure(*failure))
             }
+            SummaryFact::FatalExit(nodes, reason) => {
+                format!("{} exited because {reason}", names.list(nodes))
+            }
             SummaryFact::Task(task) => {
                 format!("{} {}", name(&task.node), task.past_predicate(names))
             }
@@ -261,6 +264,9 @@ impl<'a> FactPrinter<'a> {
             }
             SummaryFact::BriefDowntime => {
                 return FactText::Sentences(Some(service_text::summary(&trace.service.clients)));
+            }
+            SummaryFact::WaitOutage(outage) => {
+                return FactText::Sentences(Some(outage.sentence(trace, names)));
             }
             SummaryFact::SeveralClusters => {
                 "a slot counts as served if any of the clusters served it".into()

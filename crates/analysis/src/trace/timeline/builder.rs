@@ -55,6 +55,12 @@ impl DraftRow {
         {
             return text.to_owned();
         }
+        let events = self.described_events.iter().map(|&index| &trace.events[index]);
+        if let RowContent::ProcessDown(StopCause::Failed, _) = self.content
+            && let Some(reason) = trace.exit_reasons.common(events)
+        {
+            return format!("{}: {reason}", formatter.describe_event(&self.content));
+        }
         match &self.content {
             RowContent::Input(text) if trace.is_pod_event(self.described_events[0]) => text.clone(),
             RowContent::Fault(faults) => formatter.describe_faults(faults, self.sides.as_ref()),

@@ -136,7 +136,7 @@ impl Explainer<'_> {
                 });
                 flush.into_iter().collect()
             }
-            WriteLossCause::Unknown(_) => Vec::new(),
+            WriteLossCause::Migration(_) | WriteLossCause::Unknown(_) => Vec::new(),
         }
     }
 

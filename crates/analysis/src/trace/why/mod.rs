@@ -29,6 +29,7 @@ mod syncs;
 mod target;
 mod views;
 mod violation;
+mod wait;
 
 pub(crate) use crate::trace::why::addresses::MASTER_LINK;
 pub use crate::trace::why::chain::ChainStep;

@@ -14,8 +14,8 @@ use sim_scenario::condition::{ClusterInfoState, Condition};
 pub(super) const CLUSTER_OK: Subject = Subject::Condition(Condition::Cluster(ClusterInfoState::Ok));
 
 impl Explainer<'_> {
-    /// Explains the worst outage, optionally of one slot or at one time.
-    pub(super) fn explain_worst_outage(
+    /// Explains the worst outage in the record, optionally of one slot or at one time.
+    pub(super) fn explain_worst_downtime(
         &self,
         slot: Option<Slot>,
         at: Option<Time>,
@@ -222,7 +222,7 @@ impl Explainer<'_> {
 
     /// Returns the events that left a master without replicas before event `end`: their exits, or
     /// its own promotion if no node replicates it.
-    fn missing_replicas(&self, master: NodeNo, end: usize) -> Vec<usize> {
+    pub(super) fn missing_replicas(&self, master: NodeNo, end: usize) -> Vec<usize> {
         let view = self.view_before(end);
         let replica_of_master = NodeRole::Replica(view.node(master).id());
         let mut replicas =

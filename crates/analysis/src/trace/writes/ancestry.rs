@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::trace::writes::ShardLayout;
 use sim_core::{Slot, Time};
-use sim_engine::{Fault, NodeNo, RecordPayload, TrafficRecord, WriteLossCause};
+use sim_engine::{Fault, NodeNo, RecordPayload, TrafficRecord, World, WriteLossCause};
 use sim_node::{AdminCommand, DatasetState, Notice};
 use sim_store::keys::ReplicationId;
 
@@ -74,6 +74,8 @@ struct NodeDataset {
     last_serving_state: Option<(HistoryId, DatasetState)>,
     /// True from the start of a process until it serves.
     is_starting: bool,
+    /// True from the exit of a process until the next one serves.
+    is_down: bool,
     on_disk: Option<(Option<ReplicationId>, Option<u64>)>,
     lost_power: bool,
     /// The time of the snapshot from which the disk has been restored.
@@ -85,6 +87,8 @@ pub(crate) struct HistoryTree {
     forks: Vec<Option<HistoryFork>>,
     /// The oldest ancestor of each history.
     roots: Vec<HistoryId>,
+    /// For each history, the config epoch of the promotion to which its master owes its role.
+    promotion_epochs: Vec<Option<u64>>,
     by_id: BTreeMap<ReplicationId, HistoryId>,
     /// The last time at which a master began or completed the import of each slot.
     imports: BTreeMap<Slot, Time>,
@@ -101,6 +105,9 @@ impl HistoryTree {
                 self.update(at, node, state);
             }
             RecordPayload::Started { node, .. } => self.record_start(node),
+            RecordPayload::Exited { node, .. } => {
+                self.nodes.entry(node).or_default().is_down = true
+            }
             RecordPayload::Fault(&Fault::PowerOff(node)) => self.record_power_loss(node),
             RecordPayload::Fault(&Fault::Snapshot(node)) => {
                 self.snapshots.insert(node, at);
@@ -136,6 +143,9 @@ impl HistoryTree {
         let Some(owner_history) = layout.owner(slot).and_then(|owner| self.current(owner)) else {
             return WriteStatus::Unknown;
         };
+        if self.has_only_replaced_owner(write, slot, layout) {
+            return WriteStatus::Unknown;
+        }
         if self.are_related(write.history, owner_history) {
             // The slot may have left its shard and returned, so any fork since then can matter.
             let has_migrated = self.has_migrated_since(slot, write.at);
@@ -143,7 +153,10 @@ impl HistoryTree {
             if has_migrated && forks.any(|fork| fork.may_drop_writes_since(write.at)) {
                 return WriteStatus::Unknown;
             }
-            return self.status_in_history(write, owner_history);
+            return match self.status_in_history(write, owner_history) {
+                WriteStatus::Lost(None) => self.status_after_undone_failover(write),
+                status => status,
+            };
         }
 
         // The slot has migrated. The time at which the key moved is not recorded, so the write is
@@ -158,6 +171,82 @@ impl HistoryTree {
             }
             _ => WriteStatus::Unknown,
         }
+    }
+
+    /// Returns true if the master that claims `slot` had been replaced when `write` was executed,
+    /// and its successor is down. That node wins the slot back if it returns.
+    pub(super) fn has_only_replaced_owner(
+        &self,
+        write: AppliedWrite,
+        slot: Slot,
+        layout: &ShardLayout,
+    ) -> bool {
+        let Some(owner) = layout.owner(slot) else { return false };
+        let stopped = self.nodes.values().filter(|dataset| dataset.is_down);
+        let mut last_states = stopped.filter_map(|dataset| dataset.last_serving_state);
+        self.was_replaced_by(owner, write.history)
+            && last_states.any(|(last, state)| state.is_master && self.was_replaced_by(owner, last))
+    }
+
+    /// Returns true if `history` stems from a later promotion in the shard of `master` than its own.
+    fn was_replaced_by(&self, master: NodeNo, history: HistoryId) -> bool {
+        self.current(master).is_some_and(|own| {
+            self.are_related(history, own)
+                && self.promotion_epochs[own.0] < self.promotion_epochs[history.0]
+        })
+    }
+
+    /// Decides about a write whose slot is back with the master that its node had replaced.
+    fn status_after_undone_failover(&self, write: AppliedWrite) -> WriteStatus {
+        let Some(head) = self.current(write.node) else { return WriteStatus::Unknown };
+        let is_restart =
+            |fork: &HistoryFork| fork.cause == ForkCause::Restart && fork.at >= write.at;
+        match self.status_in_history(write, head) {
+            WriteStatus::Lost(fork) => WriteStatus::Lost(fork.filter(is_restart)),
+            // A master that has lost its nodes.conf keeps its keys.
+            _ if self.ancestry(head).any(|fork| is_restart(&fork)) => WriteStatus::Unknown,
+            _ => WriteStatus::Lost(None),
+        }
+    }
+
+    /// Returns the exit that has taken the last copy of a write, unless a node or a file may have one.
+    pub(super) fn exit_of_last_copy(
+        &self,
+        write: AppliedWrite,
+        world: &World,
+    ) -> Option<(Time, NodeNo)> {
+        let may_have = |history, offset| {
+            !matches!(self.status_at(write, history, offset), WriteStatus::Lost(_))
+        };
+
+        let mut last_exit = None;
+        for (node, keys) in world.copies() {
+            if !self.current(node).is_some_and(|history| may_have(history, None)) {
+                continue;
+            }
+            if let Some(server) = world.node(node) {
+                // The write can still be on its way to a replica that has a link.
+                let is_complete =
+                    server.dataset_state().is_serving && server.replication.lacks_master();
+                let offset = is_complete.then_some(server.replication.history.offset);
+                if may_have(self.current(node)?, offset) {
+                    return None;
+                }
+                continue;
+            }
+
+            let is_on_disk = match keys.position {
+                Some(file) => {
+                    self.by_id.get(&file.id).is_none_or(|&it| may_have(it, Some(file.offset)))
+                }
+                None => keys.snapshot_replid.is_some() || !keys.is_empty(),
+            };
+            if is_on_disk {
+                return None;
+            }
+            last_exit = last_exit.max(world.last_exit(node).map(|(at, _)| (at, node)));
+        }
+        last_exit
     }
 
     pub(super) fn has_migrated_since(&self, slot: Slot, since: Time) -> bool {
@@ -216,16 +305,34 @@ impl HistoryTree {
         forks.filter(|fork| fork.at >= write.at && fork.inherits == InheritedWrites::Unknown).last()
     }
 
-    /// Returns the reason why `owner` lacks a write that was left behind at `fork`.
+    /// Returns the reason why the owner of `slot` lacks a write that was left behind at `fork`.
     #[must_use]
     pub(crate) fn loss_cause(
         &self,
         write: AppliedWrite,
         fork: Option<HistoryFork>,
-        owner: NodeNo,
+        slot: Slot,
+        layout: &ShardLayout,
     ) -> WriteLossCause {
-        let Some(fork) = fork else { return WriteLossCause::Unknown(owner) };
         let master = write.node;
+        let owner = layout.owner(slot).unwrap_or(master);
+        let Some(fork) = fork else {
+            let is_other_shard =
+                self.current(owner).is_some_and(|head| !self.are_related(write.history, head));
+            if is_other_shard && self.has_migrated_since(slot, write.at) {
+                return WriteLossCause::Migration(owner);
+            }
+            if !self.was_replaced_by(owner, write.history) {
+                return WriteLossCause::Unknown(owner);
+            }
+            let epoch = layout.config_epoch(owner);
+            return WriteLossCause::StaleMaster {
+                master,
+                successor: owner,
+                epoch,
+                is_resolved: true,
+            };
+        };
         match fork.cause {
             // The master had already been replaced when it executed the write.
             ForkCause::Promotion(epoch) if fork.at < write.at => {
@@ -257,7 +364,9 @@ impl HistoryTree {
 
     /// Attributes the node's current history to its promotion.
     fn record_promotion(&mut self, node: NodeNo, epoch: u64) {
-        if let Some(fork) = self.current(node).and_then(|history| self.forks[history.0].as_mut()) {
+        let Some(history) = self.current(node) else { return };
+        if let Some(fork) = &mut self.forks[history.0] {
+            self.promotion_epochs[history.0] = Some(epoch);
             fork.cause = ForkCause::Promotion(epoch);
         }
     }
@@ -280,7 +389,13 @@ impl HistoryTree {
             let origin = self.fork_origin(&before, state);
             let fork =
                 origin.map(|(parent, inherits)| HistoryFork { parent, inherits, at, node, cause });
-            self.add(state.id, fork)
+            let history = self.add(state.id, fork);
+
+            // A master keeps its epoch in nodes.conf, even if its data is from before its promotion.
+            if let Some((last, _)) = before.last_serving_state.filter(|(_, it)| it.is_master) {
+                self.promotion_epochs[history.0] = self.promotion_epochs[last.0];
+            }
+            history
         };
 
         let last_serving_state = Some((history, *state));
@@ -332,6 +447,7 @@ impl HistoryTree {
         let history = HistoryId(self.forks.len());
         self.forks.push(fork);
         self.roots.push(fork.map_or(history, |fork| self.roots[fork.parent.0]));
+        self.promotion_epochs.push(fork.and_then(|fork| self.promotion_epochs[fork.parent.0]));
         self.by_id.insert(id, history);
         history
     }

@@ -11,6 +11,7 @@ use sim_node::Bus;
 pub struct ShardLayout {
     /// The masters that have a process and own slots in their own view, by ascending config epoch.
     pub masters: Vec<NodeNo>,
+    config_epochs: Vec<u64>,
     owners: Arc<Owners<NodeNo>>,
 }
 
@@ -45,17 +46,24 @@ impl ShardLayout {
         claimants.shared_sort_by_key(|master| master.priority);
 
         let masters = claimants.iter().map(|master| master.node).collect();
+        let config_epochs = claimants.iter().map(|master| master.priority.config_epoch()).collect();
         let owners = if starting.is_empty() {
             world.slot_owners()
         } else {
             Arc::new(slot_owners(claimants))
         };
-        ShardLayout { masters, owners }
+        ShardLayout { masters, config_epochs, owners }
     }
 
     #[must_use]
     pub fn owner(&self, slot: Slot) -> Option<NodeNo> {
         self.owners.owner(slot)
+    }
+
+    /// Returns the config epoch of one of the masters, and 0 for any other node.
+    pub(super) fn config_epoch(&self, master: NodeNo) -> u64 {
+        let index = self.masters.iter().position(|&other| other == master);
+        index.map_or(0, |index| self.config_epochs[index])
     }
 
     /// Returns the running replicas of a master.

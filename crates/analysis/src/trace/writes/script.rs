@@ -222,7 +222,7 @@ impl WriteLog {
         let values = self.final_values(&layout, world);
         let mut losses = Vec::new();
         for DoubtfulWrite { index, since } in doubtful {
-            if let Some(WriteVerdict::Lost(loss)) = self.judge(index, &layout, &values) {
+            if let Some(WriteVerdict::Lost(loss)) = self.judge(index, world, &layout, &values) {
                 losses.push(LostScriptWrite { found_at: Some(since), ..loss });
             }
         }
@@ -360,7 +360,7 @@ impl WriteLog {
                 outcome.lost_so_far.push(LostScriptWrite { history, ..loss });
             }
 
-            match self.judge(index, &layout, &values) {
+            match self.judge(index, world, &layout, &values) {
                 Some(WriteVerdict::Kept) => outcome.kept += 1,
                 Some(WriteVerdict::Undecided) => {
                     let (text, keys) = (write.text.clone(), write.keys.clone());
@@ -383,6 +383,7 @@ impl WriteLog {
     fn judge(
         &self,
         index: usize,
+        world: &World,
         layout: &ShardLayout,
         values: &BTreeMap<&[u8], FinalValue>,
     ) -> Option<WriteVerdict> {
@@ -391,6 +392,28 @@ impl WriteLog {
         let acknowledged_at = write.acknowledged_at?;
 
         let slot = Slot::of_key(&write.keys[0]);
+        let lost = |cause, lost_at| {
+            WriteVerdict::Lost(LostScriptWrite {
+                history: index,
+                text: write.text.clone(),
+                name: write.name,
+                keys: write.keys.clone(),
+                acknowledged: (acknowledged_at, applied.node),
+                cause,
+                lost_at,
+                applied_at: applied.at,
+                found_at: None,
+            })
+        };
+
+        // The data of a replaced master says nothing about the writes of its successor.
+        if self.histories.has_only_replaced_owner(applied, slot, layout) {
+            return Some(match self.histories.exit_of_last_copy(applied, world) {
+                Some((at, node)) => lost(WriteLossCause::Exit(node), Some(at)),
+                None => WriteVerdict::Undecided,
+            });
+        }
+
         let owner = layout.owner(slot).unwrap_or(applied.node);
         let value = values[write.keys[0].as_slice()];
         let is_rolled_back = index == value.last_write
@@ -415,17 +438,8 @@ impl WriteLog {
             }
             _ => return Some(WriteVerdict::Undecided),
         };
-        Some(WriteVerdict::Lost(LostScriptWrite {
-            history: index,
-            text: write.text.clone(),
-            name: write.name,
-            keys: write.keys.clone(),
-            acknowledged: (acknowledged_at, applied.node),
-            cause: self.histories.loss_cause(applied, fork, owner),
-            lost_at: fork.map(|fork| fork.at).filter(|&at| at >= applied.at),
-            applied_at: applied.at,
-            found_at: None,
-        }))
+        let lost_at = fork.map(|fork| fork.at).filter(|&at| at >= applied.at);
+        Some(lost(self.histories.loss_cause(applied, fork, slot, layout), lost_at))
     }
 
     /// A read of the write's value settles the doubts about everything before the read.

@@ -138,6 +138,7 @@ fn classify(
     match event.cause {
         WriteLossCause::Flush(_) | WriteLossCause::Exit(_) => None,
         WriteLossCause::Restart(_) | WriteLossCause::StaleMaster { .. } if !was_replicated => None,
+        WriteLossCause::Migration(node) => Some((ViolationKind::LostAfterMigration, node)),
         WriteLossCause::Unknown(node) => Some((ViolationKind::UnexplainedLoss, node)),
         WriteLossCause::Restart(node) => Some((ViolationKind::MasterRestartedWithoutWrite, node)),
         WriteLossCause::StaleMaster { master, successor, .. } => {

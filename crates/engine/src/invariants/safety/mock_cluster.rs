@@ -74,7 +74,7 @@ impl MockCluster {
     }
 
     pub(super) fn kill(&mut self, node: u32) {
-        self.feed(RecordPayload::Exited { node: NodeNo(node), pid: 1, exit: None });
+        self.feed(RecordPayload::Exited { node: NodeNo(node), pid: 1, exit: None, reason: None });
     }
 
     /// Emits one batch of notices.

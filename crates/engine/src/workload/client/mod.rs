@@ -110,7 +110,8 @@ struct ClientCommand {
 
 impl ClientCommand {
     fn attempt(&self, to: EndpointNo) -> WriteAttempt {
-        WriteAttempt { sent: self.sent, to, is_routed: self.is_routed }
+        let is_executed = matches!(self.stage, CommandStage::Sent { value: Some(_), .. });
+        WriteAttempt { sent: self.sent, to, is_routed: self.is_routed, is_executed }
     }
 
     fn retry_delay(&self, settings: &WorkloadSettings) -> Span {

@@ -173,6 +173,7 @@ impl VirtualClient {
             shared.record_ack(net, command.key, written, from);
         } else {
             shared.stats.too_few_replicas += 1;
+            shared.record_failure(command.key, command.attempt(from), command.is_read);
         }
         self.commands[position] = None;
     }

@@ -377,6 +377,7 @@ impl<'a> WriteAuditor<'a> {
                 WriteLossCause::Restart(node)
                 | WriteLossCause::Exit(node)
                 | WriteLossCause::Flush(node)
+                | WriteLossCause::Migration(node)
                 | WriteLossCause::Unknown(node) => node == write.node,
                 WriteLossCause::Failover { .. } | WriteLossCause::StaleMaster { .. } => true,
             };

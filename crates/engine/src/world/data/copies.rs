@@ -16,7 +16,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    pub(crate) fn copies(&self) -> impl Iterator<Item = (NodeNo, &Keyspace)> {
+    /// Returns the keys of each node: those of its process or, while it is down, those on its disk.
+    pub fn copies(&self) -> impl Iterator<Item = (NodeNo, &Keyspace)> {
         let nodes = (0..self.node_count() as u32).map(NodeNo);
         nodes.filter_map(|node| Some((node, self.copy_on(node)?)))
     }

@@ -62,6 +62,8 @@ pub(crate) enum Weakness {
         user: String,
     },
     StaleEntry(StaleEntry),
+    /// WAIT never confirms a write to some slots again, whether or not they are served.
+    Unconfirmed,
 }
 
 /// The data that a killed server comes back without, from the least to the most.
@@ -171,7 +173,7 @@ impl Weakness {
     /// Returns the node whose shard is affected, if the weakness has one.
     pub(super) fn node(&self) -> Option<NodeNo> {
         match *self {
-            Weakness::StaysDown | Weakness::StaleEntry(_) => None,
+            Weakness::StaysDown | Weakness::StaleEntry(_) | Weakness::Unconfirmed => None,
             Weakness::Unsynced(UnsyncedReplica { replica: node, .. })
             | Weakness::LosesShard { master: node }
             | Weakness::LosesData { node, .. }
@@ -207,6 +209,7 @@ impl Weakness {
             Weakness::LosesData { .. } => 4,
             Weakness::LosesShard { .. } => 5,
             Weakness::StaleEntry(_) => 6,
+            Weakness::Unconfirmed => 7,
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::base::promises::AVAILABILITY_PROMISE;
 use crate::campaign::Campaign;
 use crate::causes::{self, ViolationCause};
 use crate::shrink;
-use crate::trial::impact::{self, ENDLESS, ImpactKind};
+use crate::trial::impact::{self, ENDLESS, ImpactKind, WAIT_REASON};
 use crate::trial::signature::Signature;
 use crate::trial::{self, promise};
 use sim_analysis::trace::OutageReason;
@@ -86,7 +86,10 @@ impl Campaign {
         let size = *impact::measure(&plan, &run, setup_end).get(&kind)?;
 
         let names = DisplayNames::with_prefix(&plan.roster);
-        let reason = match kind {
+        let reason = match &kind {
+            ImpactKind::Endless(reason) if reason == WAIT_REASON => {
+                run.wait_harm.as_ref().and_then(|harm| harm.endless_reason.clone())
+            }
             ImpactKind::Endless(_) => {
                 Some(OutageReason::describe_all(&run.recovery.reasons, &names))
             }
@@ -166,7 +169,9 @@ impl Campaign {
                 workloads.map(|name| format!("expect workload {name} lost = 0")).collect()
             }
             ImpactKind::ResyncLoop | ImpactKind::RestartLoop => Vec::new(),
-            _ if size == ENDLESS => vec![AVAILABILITY_PROMISE.to_owned()],
+            _ if size == ENDLESS && *kind != ImpactKind::Endless(WAIT_REASON.to_owned()) => {
+                vec![AVAILABILITY_PROMISE.to_owned()]
+            }
             _ => limits
                 .flat_map(|limit| {
                     workloads.clone().map(move |name| {

@@ -202,9 +202,12 @@ impl ThresholdSearch<'_> {
     fn is_harmful(&self, seed: u64, index: usize) -> bool {
         let plan = self.plan(seed, self.durations[index]);
         let mut plan = plan.expect("the same fault is valid with the longest duration");
-        // Clients take most of the time, and no write is lost without an outage.
-        plan.workloads.clear();
-        plan.steps.retain(|planned| !planned.step.is_about_workload());
+        // Clients take most of the time, and no write is lost without an outage. Only WAIT has
+        // outages of its own.
+        if plan.workloads.iter().all(|workload| workload.settings.wait.is_none()) {
+            plan.workloads.clear();
+            plan.steps.retain(|planned| !planned.step.is_about_workload());
+        }
 
         let run = trial::run_case_with_service(&plan);
         !impact::measure(&plan, &run, run.setup_end.unwrap_or(Time::ZERO)).is_empty()

@@ -28,7 +28,7 @@ const FORGET_REMEDY: &str = "Remedy: if it is gone for good, stop it, and send C
 impl Weakness {
     fn aspect(&self) -> &'static str {
         match self {
-            Weakness::StaysDown => "service",
+            Weakness::StaysDown | Weakness::Unconfirmed => "service",
             Weakness::LosesShard { .. } | Weakness::LosesData { .. } => "data",
             Weakness::UndoesSetting { .. } => "settings",
             Weakness::Unsynced(_) => "syncing",
@@ -47,6 +47,7 @@ impl Weakness {
             Weakness::Unsynced(_) => "a replica does not sync",
             Weakness::LacksLogin { .. } | Weakness::GainsLogin { .. } => "the logins differ",
             Weakness::StaleEntry(_) => "a former member is still listed",
+            Weakness::Unconfirmed => "WAIT confirms no write",
         }
     }
 
@@ -57,6 +58,7 @@ impl Weakness {
             Weakness::LosesData { loss: RestartLoss::EmptyAof, .. } => Some(AOF_REMEDY),
             Weakness::StaleEntry(_) => Some(FORGET_REMEDY),
             Weakness::StaysDown
+            | Weakness::Unconfirmed
             | Weakness::LosesShard { .. }
             | Weakness::LosesData { .. }
             | Weakness::Unsynced(_) => None,
@@ -117,6 +119,7 @@ impl<'a> SurvivalReport<'a> {
         match &observation.weakness {
             Weakness::StaysDown if fault.is_none() => "some slots are not served".to_owned(),
             Weakness::StaysDown => format!("the cluster does not survive {cause}"),
+            Weakness::Unconfirmed => format!("WAIT confirms no write to some slots after {cause}"),
             Weakness::LosesShard { master } => {
                 format!("{cause} leaves no copy of the keys of {}", self.node_name(*master))
             }
@@ -192,7 +195,7 @@ impl<'a> SurvivalReport<'a> {
         let new_outages = Vec::from_iter(comparison.into_iter().flat_map(Comparison::new_outages));
         let is_explained = |regression: &Observation| match regression.weakness {
             Weakness::StaysDown => self.first_counterexample().is_some(),
-            Weakness::LosesShard { .. } => {
+            Weakness::LosesShard { .. } | Weakness::Unconfirmed => {
                 regression.case.is_some_and(|case| new_outages.contains(&case))
             }
             _ => false,
@@ -204,7 +207,9 @@ impl<'a> SurvivalReport<'a> {
     fn regression_paragraph(&self, regression: &Observation) -> Vec<String> {
         let Observation { case, weakness } = regression;
         let sentence = match (weakness, *case) {
-            (Weakness::StaysDown, Some(case)) => self.reasons(Seed(case), Recovery::describe),
+            (Weakness::StaysDown | Weakness::Unconfirmed, Some(case)) => {
+                self.reasons(Seed(case), Recovery::describe)
+            }
             (Weakness::Unsynced(replica), _) => self.describe_unsynced_replica(replica) + ".",
             (Weakness::UndoesSetting { .. }, _) => {
                 let (directives, nodes) = self.undone_settings();
@@ -219,7 +224,8 @@ impl<'a> SurvivalReport<'a> {
         };
 
         // A timeline shows neither settings nor logins.
-        let is_in_timeline = matches!(weakness, Weakness::StaysDown | Weakness::Unsynced(_));
+        let is_in_timeline =
+            matches!(weakness, Weakness::StaysDown | Weakness::Unconfirmed | Weakness::Unsynced(_));
         let case = case.filter(|_| !matches!(weakness, Weakness::UndoesSetting { .. }));
         let mut lines = Vec::new();
         if let Some(case) = case {

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use crate::exhaustive::survival::SurvivalFaultKind;
 use crate::report::survival::{FaultCases, SurvivalReport};
+use crate::trial::impact::WAIT_REASON;
 use sim_analysis::domains::{DomainKind, FailureDomain};
 use sim_analysis::report::domain_table::{DomainRow, DomainTable, Recovers};
 use sim_analysis::trace::OutageReason;
@@ -41,10 +42,14 @@ impl<'a> SurvivalReport<'a> {
         // Each reason takes a replay.
         let shown = DomainTable::shown_rows(rows.len());
         for (row, cases) in &mut rows[..shown] {
-            if let Some(&(seed, _)) = cases.cases.iter().find(|(_, case)| case.is_down) {
-                row.details =
-                    self.reasons(seed, |it, names| OutageReason::summarise(&it.reasons, names));
-            }
+            let Some(&(seed, case)) = cases.cases.iter().find(|(_, case)| case.is_down) else {
+                continue;
+            };
+            row.details = if case.wait_reason.is_some() {
+                WAIT_REASON.to_owned()
+            } else {
+                self.reasons(seed, |it, names| OutageReason::summarise(&it.reasons, names))
+            };
         }
 
         let rows = rows.into_iter().map(|(row, _)| row).collect();

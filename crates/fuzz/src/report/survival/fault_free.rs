@@ -76,7 +76,7 @@ impl<'a> ScriptReport<'a> {
     }
 
     fn is_long_outage(&self, slow: &SlowLoadHarm) -> bool {
-        let base = self.report.campaign.and_then(|campaign| campaign.base.as_ref());
+        let base = self.report.searched.and_then(|campaign| campaign.base.as_ref());
         slow.stays_down || base.is_some_and(|base| slow.longest_outage_us > base.timeout.0)
     }
 
@@ -156,9 +156,12 @@ impl<'a> ScriptReport<'a> {
     /// Returns the verdict on a procedure that is down for longer than the node timeout.
     pub(super) fn outage_headline(&self) -> Option<String> {
         let harm = self.harm()?;
-        let LongOutage { slots, first_line, last_line, .. } = self.report.stats.long_outage()?;
+        let LongOutage { slots, first_line, last_line, is_from_wait, .. } =
+            self.report.stats.long_outage()?;
         let loss = if self.has_keys(harm) { "no key is lost" } else { "there is no data to lose" };
-        let start = format!("without any fault: it starts in {slots} after line {first_line}");
+        let reason = if *is_from_wait { ", because WAIT confirms no write" } else { "" };
+        let start =
+            format!("without any fault{reason}: it starts in {slots} after line {first_line}");
         let length = longest_outage(harm);
         Some(match last_line {
             None => format!("OUTAGE {start}, and never ends; {loss}"),

@@ -96,7 +96,8 @@ impl SurvivalReport<'_> {
 
         let is_weak = !self.fatal_domains().is_empty()
             || self.report.verdict.promises.iter().any(|result| result.count.failed > 0);
-        let is_no_worse = self.report.stats.regressions().is_empty();
+        let is_no_worse = self.report.stats.regressions().is_empty()
+            && !(self.is_stored() && self.campaign.lacks_comparison(self.report.stats));
         let exposure = self.script.exposure().filter(|exposure| exposure.case_count > 0);
         let Some(longest) = exposure.and_then(ExposureResults::longest_window) else {
             if is_weak && is_no_worse {
@@ -110,6 +111,7 @@ impl SurvivalReport<'_> {
         let length = longest.duration_us.map(|micros| Span::millis(micros.div_ceil(1_000)));
         if let Some(length) = length.filter(|&length| length < EXPOSURE_MIN)
             && !self.report.verdict.fails_on_exposure
+            && !self.report.verdict.reports_any_exposure
         {
             let length = format_rounded(length);
             let fault = if is_weak { "it makes a fault" } else { "a fault is" };
@@ -147,10 +149,8 @@ impl SurvivalReport<'_> {
         let pass = self.describe_pass();
         let fatal = self.fatal_domains();
         if !fatal.is_empty() {
-            return format!(
-                "STAYS DOWN after the loss of {}, but {pass}",
-                abbreviated_list(&fatal)
-            );
+            let harm = if self.fails_only_wait() { "WAIT FAILS" } else { "STAYS DOWN" };
+            return format!("{harm} after the loss of {}, but {pass}", abbreviated_list(&fatal));
         }
         if let Some(loss) = self.conditional_loss() {
             return format!("{loss}, but {pass}");

@@ -40,11 +40,13 @@ pub(super) struct SurvivalReport<'a> {
 
 /// Returns the paragraphs that a search of failure domains adds to the full report.
 pub(super) fn full_paragraphs(report: &CampaignReport<'_>) -> Vec<Vec<String>> {
-    if let Some(stored) = ScriptReport::stored(report) {
-        let is_full = true;
-        return stored.paragraphs(is_full);
+    let is_full = true;
+    match SurvivalReport::of(report) {
+        Some(survival) => survival.full_paragraphs(),
+        None => ScriptReport::stored(report)
+            .map(|script| script.paragraphs(is_full))
+            .unwrap_or_default(),
     }
-    SurvivalReport::of(report).map(|survival| survival.full_paragraphs()).unwrap_or_default()
 }
 
 /// The test cases of one domain or cut, with their seeds.
@@ -74,9 +76,15 @@ impl OutageMeasure {
 
 impl<'a> SurvivalReport<'a> {
     pub(super) fn of(report: &'a CampaignReport<'a>) -> Option<SurvivalReport<'a>> {
-        let campaign = report.campaign?;
+        let is_stored =
+            report.verdict.earlier_format.is_some() && !report.verdict.has_retired_cases;
+        let campaign = if is_stored { report.searched? } else { report.campaign? };
         let survival = campaign.profile.survival()?;
         Some(SurvivalReport { report, campaign, survival, script: ScriptReport { report } })
+    }
+
+    fn is_stored(&self) -> bool {
+        self.report.verdict.earlier_format.is_some()
     }
 
     /// Names a fault, as in `the loss of zone a`.
@@ -151,7 +159,7 @@ impl<'a> SurvivalReport<'a> {
         }
 
         match &self.campaign.profile.exhaustive {
-            Some(space) if !self.report.verdict.has_missing_cases => {
+            Some(space) if !self.report.verdict.has_missing_cases && !self.is_stored() => {
                 lines.extend(SearchScope::of(space, self.survival, self.report.stats).lines());
             }
             _ => lines.extend(wrap_with_indents(&self.report.context.notes.join(" "), "", "")),
@@ -223,6 +231,10 @@ impl<'a> SurvivalReport<'a> {
 
     /// Replays a test case, and formats the reasons that its nodes record for their outage.
     fn reasons(&self, seed: Seed, format: fn(&Recovery, &DisplayNames) -> String) -> String {
+        let result = self.report.stats.case_results.get(&seed.0);
+        if let Some(reason) = result.and_then(|case| case.wait_reason.clone()) {
+            return reason;
+        }
         let Ok(plan) = trial::load(&self.campaign.generate_case(seed)) else {
             return String::new();
         };
@@ -291,6 +303,12 @@ impl<'a> SurvivalReport<'a> {
         fatal.map(FailureDomain::label).collect()
     }
 
+    /// Returns true if each domain's loss that leaves clients without service only stops WAIT.
+    fn fails_only_wait(&self) -> bool {
+        let losses = self.cases_matching(|fault| fault.kind.loses_domain()).cases;
+        losses.iter().all(|(_, case)| !case.is_stuck() || case.wait_reason.is_some())
+    }
+
     /// Points out the losses that leave the cluster down, so that a pass does not hide them. After a
     /// procedure, the comparison does that.
     fn unchecked_outages(&self) -> Vec<String> {
@@ -299,11 +317,19 @@ impl<'a> SurvivalReport<'a> {
         if labels.is_empty() || self.first_counterexample().is_some() || is_procedure {
             return Vec::new();
         }
-        wrap(&format!(
-            "However, not all slots are served again after the loss of {}. To fail for that, add \
-             `expect slots are served`.",
-            abbreviated_list(&labels)
-        ))
+        let domains = abbreviated_list(&labels);
+        let uses_wait = self.report.stats.case_results.values().any(|it| it.wait_reason.is_some());
+        wrap(&if uses_wait {
+            format!(
+                "However, WAIT confirms no write to some slots after the loss of {domains}. To fail \
+                 for that, add `expect workload NAME longest-outage-ms < LIMIT`."
+            )
+        } else {
+            format!(
+                "However, not all slots are served again after the loss of {domains}. To fail for \
+                 that, add `expect slots are served`."
+            )
+        })
     }
 
     /// Explains the first partial cut whose outage lasts until it heals, but does not count.

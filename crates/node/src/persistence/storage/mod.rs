@@ -12,6 +12,7 @@ use crate::Node;
 use crate::config::Config;
 use crate::config::ConfigError;
 use crate::config_file::ConfigEdit;
+use crate::effect::exit_reason::FatalError;
 use crate::effect::key_log::{DropCause, WriteOrigin};
 use crate::effect::notice::{DataTask, TaskStage};
 use crate::effect::{Ctx, Effect};
@@ -140,7 +141,8 @@ impl Node {
         warning!(self, ctx, "{error}");
         warning!(self, ctx, "{line}");
         self.process.disk.keys = Some(found);
-        self.exit_at_startup(ctx);
+        let is_aof = self.config.appendonly;
+        self.exit_at_startup(ctx, FatalError::UnreadableData { is_aof, error });
     }
 
     /// Loads the keys found on disk, before the node serves any client (§13.3.11).

@@ -5,8 +5,8 @@
 
 use crate::interpreter::conditions::health::{RedirectScope, UnservedReason};
 use crate::interpreter::conditions::{
-    WatchedCondition, entries_for, epochs_differ, has_status, is_frozen, numeric_info_field,
-    status_name,
+    WatchedCondition, describe_status, entries_for, epochs_differ, has_status, is_frozen,
+    numeric_info_field,
 };
 use crate::interpreter::output_check::{CheckedOutput, OutputSearchResult};
 use crate::interpreter::reasons::{ClusterDownReason, format_names, name_of};
@@ -57,7 +57,7 @@ impl WatchedCondition<'_> {
 
             // Conditions on one node.
             Condition::Running(node, _) => {
-                format!("{} is {}", self.plan.name(*node), status_name(view.status(*node)))
+                format!("{} is {}", self.plan.name(*node), describe_status(view, *node))
             }
             Condition::State(node, _)
             | Condition::SlotCount(node, ..)

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::interpreter::conditions::{is_active, status_name};
+use crate::interpreter::conditions::{describe_status, is_active};
 use crate::interpreter::find_in_shard;
 use crate::interpreter::queries::PROBE_TIMEOUT;
 use crate::interpreter::reasons::{ClusterDownReason, is_cut_either_way, name_of};
@@ -199,11 +199,7 @@ impl UnservedReason {
         match self {
             UnservedReason::Outage(slot, service) => {
                 if let Some(owner) = self.absent_owner(plan, view) {
-                    return assigned(
-                        slot,
-                        owner,
-                        &format!("is {}", status_name(view.status(owner))),
-                    );
+                    return assigned(slot, owner, &format!("is {}", describe_status(view, owner)));
                 }
                 let predicate = describe_obstacle(plan, view, service);
                 match (service.ask_source, service.node) {

@@ -401,6 +401,15 @@ fn has_status(&PeerEntry { flags, is_connected, .. }: &PeerEntry, status: PeerSt
     }
 }
 
+/// Returns a word such as `paused`. For a server that has exited with an error, the reason follows.
+pub(crate) fn describe_status(view: &dyn ClusterView, node: NodeNo) -> String {
+    let name = status_name(view.status(node));
+    match view.exit_reason(node) {
+        Some(reason) => format!("{name}: {reason}"),
+        None => name.to_owned(),
+    }
+}
+
 pub(crate) fn status_name(status: ProcessStatus) -> &'static str {
     match status {
         ProcessStatus::Down => "stopped",

@@ -14,7 +14,7 @@ use crate::halt::RunResult;
 use crate::interpreter::outcomes::StallReason;
 use crate::interpreter::output_check::OutputSource;
 use crate::interpreter::pods::termination::Termination;
-use crate::interpreter::{ActionProgress, Backend, status_name};
+use crate::interpreter::{ActionProgress, Backend, describe_status};
 use crate::record::{PodChange, PodEvent, RecordEvent, StepDuration};
 use sim_core::{RngPurpose, Span, Time};
 use sim_engine::{Fault, NEVER, NodeNo, ProcessStatus};
@@ -512,7 +512,7 @@ impl dyn Backend<'_> + '_ {
             return Err("it is loading".to_owned());
         }
         if status != ProcessStatus::Running {
-            return Err(format!("it is {}", status_name(status)));
+            return Err(format!("it is {}", describe_status(&*view, node)));
         }
         if readiness == Readiness::Ping {
             return Ok(());

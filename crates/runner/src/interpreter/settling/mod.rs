@@ -256,9 +256,14 @@ impl dyn Backend<'_> + '_ {
         Ok(Some(format!("{}, then {unchanged}", human_readable(detector.quiet_since.since(begin)))))
     }
 
-    /// Executes a wait that `auto-wait` has inserted, and returns the remark for the transcript.
-    pub(super) fn auto_wait(&mut self) -> RunResult<StepRemark> {
-        match self.wait_until_settled(None) {
+    /// Executes a wait that the user has not written, and returns the remark for the transcript. After
+    /// `limit`, the script goes on even if the cluster is still changing.
+    pub(super) fn auto_wait(&mut self, limit: Option<Span>) -> RunResult<StepRemark> {
+        match self.wait_until_settled(limit) {
+            Err(Halt::Failed(Ending::InVain, _)) if limit.is_some() => {
+                self.script_mut().failed_settle_wait = None;
+                Ok(Some("auto: still changing".to_owned()))
+            }
             Ok(remark) => Ok(remark.map(|remark| format!("auto: {remark}"))),
             Err(Halt::Failed(Ending::Limit, failure)) => {
                 let message =

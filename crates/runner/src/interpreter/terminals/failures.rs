@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use crate::halt::Halt;
 use crate::interpreter::terminals::{Terminal, TerminalHost, prompts};
-use crate::interpreter::{ClusterView, StateAtFailure, reasons, status_name};
+use crate::interpreter::{ClusterView, StateAtFailure, describe_status, reasons};
 use crate::record::{Ending, Job};
 use sim_engine::redis_cli::{Address, BlockedOn, initial_addresses, resolve};
 use sim_engine::{NodeNo, ProcessStatus};
@@ -115,7 +115,7 @@ impl dyn TerminalHost<'_> + '_ {
         let Some(node) = self.node_at(view, address) else { return String::new() };
         match self.status(node) {
             ProcessStatus::Running => String::new(),
-            status => format!(": {} is {}", self.plan().name(node), status_name(status)),
+            _ => format!(": {} is {}", self.plan().name(node), describe_status(view, node)),
         }
     }
 

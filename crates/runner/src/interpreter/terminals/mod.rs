@@ -381,7 +381,7 @@ impl dyn TerminalHost<'_> + '_ {
         let begin = self.now();
         let backend = self as &mut dyn Backend<'_>;
         let remark = if backend.plan().auto_wait {
-            backend.auto_wait()?
+            backend.auto_wait(None)?
         } else {
             backend.wait_until_settled(None)?
         };

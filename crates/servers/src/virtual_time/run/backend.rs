@@ -137,7 +137,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         self.net.nodes.file(node, file)
     }
 
-    fn last_log_line(&self, node: NodeNo) -> String {
+    fn startup_error(&self, node: NodeNo) -> String {
         self.net.nodes.last_output(node, 1)
     }
 

@@ -361,6 +361,13 @@ impl RealNodes {
 }
 
 impl NodeSource for RealNodes {
+    fn exit_reason(&self, node: NodeNo) -> Option<String> {
+        let code = self.with_cluster(|cluster| {
+            cluster.exits().iter().rfind(|exit| exit.node == node)?.status.code()
+        })?;
+        (code != 0).then(|| self.last_output(node, 1))
+    }
+
     fn node_count(&self) -> usize {
         self.states.len()
     }

@@ -176,6 +176,7 @@ fn read_divergence(
         WriteLossCause::Restart(node)
         | WriteLossCause::Exit(node)
         | WriteLossCause::Flush(node)
+        | WriteLossCause::Migration(node)
         | WriteLossCause::Unknown(node) => node,
     };
     let slots = nodes.owned_slots(node);

@@ -241,6 +241,10 @@ impl<'a> RealCluster<'a> {
         }
     }
 
+    pub(crate) fn has_failed(&self, node: NodeNo) -> bool {
+        self.servers[node.index()].has_failed()
+    }
+
     pub(crate) fn last_log_line(&self, node: NodeNo) -> String {
         self.servers[node.index()].last_output().pop().unwrap_or_default()
     }

@@ -161,7 +161,7 @@ impl ProtocolMonitor {
 
     pub(crate) fn on_process_ended(&mut self, node: NodeNo) {
         self.processes[node.index()].tracking = TrackingState::Off;
-        self.record(RecordPayload::Exited { node, pid: 0, exit: None }, &[]);
+        self.record(RecordPayload::Exited { node, pid: 0, exit: None, reason: None }, &[]);
     }
 
     pub(crate) fn on_fault(&mut self, fault: &Fault) {
