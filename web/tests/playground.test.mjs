@@ -357,7 +357,21 @@ test("a link with a partition from a released sandbox gives the same run", async
   ]);
 });
 
-test("a challenge link of release 69b092f3 opens with its score", async (t) => {
+// A link that release dd1435a66 created in its sandbox.
+const STORED_TERMINAL = [
+  "H4sIAAAAAAAAA3WQQXKDMAxF9zqFhnVhTNMkq56gR2BYOEYknhjEWKJMbl8bmClddGn99_X1rV4D4ScWXz4EtDhYUYoFCFGXxjVA43js_b0FF-aslSN3",
+  "VKofiGdNyLsxJlEPFm2Bvyk6Hgav5WLj6Md7InobhPKibUELW4gk6QSRpuCdlXJKqzdhze05DusJGudsbhaOz8C2a1sY7bDeTCntdePuVUC0mke1AVEb",
+  "9egUF_2Ubkurp5zZAGJh-xx0rj5MLfjM3a-pR_H2q9VmEyN1XkoXPJZThmrce2D-CPljqf-zCCn2zPigEHizHCC3c2blbkdqsV7xLFV1kcPgcs2vFvwo",
+  "tJc9wQ_n80K4ywEAAA",
+].join("");
+
+test("a link with typed commands from a released sandbox gives the same run", async (t) => {
+  const page = await open(t, `${NATIVE}#s=${STORED_TERMINAL}`);
+  assert.match(await textOf(page), /"after 11.401s redis-cli -p 7001 set foo hello"/);
+  assert.equal(await page.evaluate(() => runResult.page.fingerprint), "b1065ef4f1a03307");
+});
+
+test("a challenge link of the releases 69b092f3 and dd1435a66 opens with its score", async (t) => {
   const page = await open(t, `${NATIVE}#challenge=1.one-kill.1`);
   assert.match(await page.locator("#kind").textContent(), /^Challenge 1\b/);
   assert.match(await page.locator("#task").textContent(), /1 step/);

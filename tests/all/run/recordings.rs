@@ -27,7 +27,7 @@ fn replay(text: &str) -> String {
 #[ignore = "slow"]
 fn recorded_failovers_of_earlier_releases_replay_to_their_end() {
     let sessions = common::files_below("tests/data/sessions", "toml");
-    assert!(sessions.len() >= 17);
+    assert!(sessions.len() >= 19);
     for (path, text) in sessions {
         let files = |name: &str| fs::read(path.with_file_name(name)).map_err(|it| it.to_string());
         let plan = load_with("session.toml", text.as_bytes(), &[], &files).unwrap();
