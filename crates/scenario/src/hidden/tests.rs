@@ -144,17 +144,20 @@ fn a_password_with_a_placeholder_stays_different_for_each_node() {
 
 const OPENINGS: &str = "on 7000|redis-cli -p 7000|$ redis-cli –p 7000|expect on all|send via 7000|export|\
     wait until on 7000|docker exec 7000 redis-cli|kill 7001, on 7000|127.0.0.1:7000>|after 1s|";
+const COMMANDS: &str = "auth|hello 3 auth default|config set requirepass|acl setuser a|echo|";
 const WORDS: &str = "auth|AUTH|hello 3 auth default|config set requirepass|config get *|acl setuser a|-a|\
     —pass|-u|-x|--askpass|--cluster call|REDISCLI_AUTH=é|redis://é:é%@é|>é|é|“é é”|‘é’|\"\\xc3\\n\"|'|\\|\
     é\u{a0}é|on 7000|is|=|contains|within 1s|for|{port}|,|#|7000|ping|master|ok";
 
 #[test]
 fn replacement_never_panics_and_keeps_a_scenario_valid() {
-    let words = prop::collection::vec(select(Vec::from_iter(WORDS.split('|'))), 1..6);
-    let steps = (select(Vec::from_iter(OPENINGS.split('|'))), words);
+    let words = prop::collection::vec(select(Vec::from_iter(WORDS.split('|'))), 1..5);
+    let command = select(Vec::from_iter(COMMANDS.split('|')));
+    let steps = (select(Vec::from_iter(OPENINGS.split('|'))), command, words);
     let valid_count = Cell::new(0);
-    let result = TestRunner::deterministic().run(&steps, |(opening, words)| {
-        let step = serde_json::Value::from(format!("{opening} {}", words.join(" ")));
+    let mut runner = TestRunner::deterministic();
+    let result = runner.run(&steps, |(opening, command, words)| {
+        let step = serde_json::Value::from(format!("{opening} {command} {}", words.join(" ")));
         let text = format!("{HEADER}script.steps = [{step}]\n");
         let hidden = without_passwords(&text);
         if crate::load("a.toml", text.as_bytes(), &[]).is_ok() {
@@ -165,5 +168,9 @@ fn replacement_never_panics_and_keeps_a_scenario_valid() {
         Ok(())
     });
     result.unwrap();
-    assert!(valid_count.get() >= 25, "only {} steps are valid", valid_count.get());
+    assert!(
+        valid_count.get() >= runner.config().cases / 4,
+        "only {} steps are valid",
+        valid_count.get()
+    );
 }
