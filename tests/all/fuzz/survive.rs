@@ -68,6 +68,7 @@ fn data_survives_if_a_copy_does() {
     let finished = two_masters
         .sim("fuzz a.toml --survive --set workload.app.wait=1 --set config.appendonly=yes");
     finished.assert(0, &["However, not all slots are served again", "partitions"]);
+    finished.assert(0, &["Also, WAIT confirms no write to some slots after the loss of node 7002"]);
 
     let no_replicas = project("masters = 3", &[NO_LOSS]);
     no_replicas.sim("fuzz a.toml --survive").assert(1, &["No replica: 7000"]);

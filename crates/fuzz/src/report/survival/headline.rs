@@ -147,10 +147,14 @@ impl SurvivalReport<'_> {
     /// Leads with the harm that no promise covers, if there is any.
     fn pass_headline(&self) -> String {
         let pass = self.describe_pass();
-        let fatal = self.fatal_domains();
-        if !fatal.is_empty() {
-            let harm = if self.fails_only_wait() { "WAIT FAILS" } else { "STAYS DOWN" };
-            return format!("{harm} after the loss of {}, but {pass}", abbreviated_list(&fatal));
+        let (unserved, unconfirmed) = self.fatal_domains_by_cause();
+        for (fatal, harm) in [(unserved, "STAYS DOWN"), (unconfirmed, "WAIT FAILS")] {
+            if !fatal.is_empty() {
+                return format!(
+                    "{harm} after the loss of {}, but {pass}",
+                    abbreviated_list(&fatal)
+                );
+            }
         }
         if let Some(loss) = self.conditional_loss() {
             return format!("{loss}, but {pass}");

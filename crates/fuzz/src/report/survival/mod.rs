@@ -303,33 +303,46 @@ impl<'a> SurvivalReport<'a> {
         fatal.map(FailureDomain::label).collect()
     }
 
-    /// Returns true if each domain's loss that leaves clients without service only stops WAIT.
-    fn fails_only_wait(&self) -> bool {
-        let losses = self.cases_matching(|fault| fault.kind.loses_domain()).cases;
-        losses.iter().all(|(_, case)| !case.is_stuck() || case.wait_reason.is_some())
+    /// Splits those labels into the domains whose loss leaves slots unserved, and those that only stop WAIT.
+    fn fatal_domains_by_cause(&self) -> (Vec<String>, Vec<String>) {
+        let (mut unserved, mut unconfirmed) = (Vec::new(), Vec::new());
+        for domain in &self.survival.domains {
+            let tried = self.cases_of_domain(domain);
+            if tried.cases.iter().any(|(_, case)| case.is_stuck() && case.is_unserved()) {
+                unserved.push(domain.label());
+            } else if tried.stays_down() {
+                unconfirmed.push(domain.label());
+            }
+        }
+        (unserved, unconfirmed)
     }
 
     /// Points out the losses that leave the cluster down, so that a pass does not hide them. After a
     /// procedure, the comparison does that.
     fn unchecked_outages(&self) -> Vec<String> {
-        let labels = self.fatal_domains();
-        let is_procedure = self.script.fault_free_runs().is_some();
-        if labels.is_empty() || self.first_counterexample().is_some() || is_procedure {
+        if self.first_counterexample().is_some() || self.script.fault_free_runs().is_some() {
             return Vec::new();
         }
-        let domains = abbreviated_list(&labels);
-        let uses_wait = self.report.stats.case_results.values().any(|it| it.wait_reason.is_some());
-        wrap(&if uses_wait {
-            format!(
-                "However, WAIT confirms no write to some slots after the loss of {domains}. To fail \
-                 for that, add `expect workload NAME longest-outage-ms < LIMIT`."
-            )
-        } else {
-            format!(
-                "However, not all slots are served again after the loss of {domains}. To fail for \
-                 that, add `expect slots are served`."
-            )
-        })
+
+        let (unserved, unconfirmed) = self.fatal_domains_by_cause();
+        let mut lines = Vec::new();
+        for (labels, harm, promise) in [
+            (unserved, "not all slots are served again", "slots are served"),
+            (
+                unconfirmed,
+                "WAIT confirms no write to some slots",
+                "workload NAME longest-outage-ms < LIMIT",
+            ),
+        ] {
+            if !labels.is_empty() {
+                let opening = if lines.is_empty() { "However" } else { "Also" };
+                let domains = abbreviated_list(&labels);
+                lines.extend(wrap(&format!(
+                    "{opening}, {harm} after the loss of {domains}. To fail for that, add `expect {promise}`."
+                )));
+            }
+        }
+        lines
     }
 
     /// Explains the first partial cut whose outage lasts until it heals, but does not count.
