@@ -22,7 +22,7 @@ pub(crate) struct ExplainedLines {
     pub(crate) lines: LineCounts,
     /// Explanations of the variants among the lines, such as their error codes.
     pub(crate) details: Vec<&'static str>,
-    /// For the last of the interrupted saves among the lines, the data that was loaded instead.
+    /// The data that the server loaded after its last interrupted save.
     pub(crate) after_interrupted_save: Option<LoadedData>,
     /// Each log with such a line later shows the event that ends the problem.
     pub(crate) has_ended: bool,

@@ -59,7 +59,7 @@ pub(crate) fn unchanged_nodes(plan: &Plan) -> BTreeSet<NodeNo> {
 struct PendingChange {
     /// Whether a later fault starts any of its nodes.
     has_restart: bool,
-    /// Its other nodes, except for those that stay down.
+    /// The nodes that keep running without the change.
     unchanged_nodes: Vec<NodeNo>,
 }
 

@@ -140,8 +140,8 @@ impl BaseScenario {
         Ok(BaseScenario::of(file)?.derived_from(&self))
     }
 
-    /// Returns a promise that the outages end, for each workload with WAIT that the script does not
-    /// start after `offset`. A master can serve its slots, and yet confirm none of their writes.
+    /// Returns an outage limit for each workload that uses WAIT, because a master can serve its slots
+    /// and still confirm no write. Skips the workloads that start after `offset`.
     fn wait_promises(&self, offset: usize) -> Vec<String> {
         let limit = max_recovery_time(self.timeout, self.restart_time).as_millis();
         let mut promises = Vec::new();

@@ -455,7 +455,7 @@ impl Node {
         self.exit_at_startup(ctx, error);
     }
 
-    /// Returns the reason why the process is ending, unless a user has asked for that.
+    /// Returns the fatal error or crash that ends the process, or `None` for a normal shutdown.
     #[must_use]
     pub fn exit_reason(&self) -> Option<ExitReason> {
         let error = self.process.fatal_error.as_deref()?.clone();

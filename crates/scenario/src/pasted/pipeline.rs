@@ -164,8 +164,8 @@ impl Pipes {
     }
 }
 
-/// Returns the offset of the rules of an ACL SETUSER that no shell runs. Rules such as `>secret`, `&*` and
-/// `+config|get` have the characters of operators.
+/// Returns where the rules of ACL SETUSER begin, unless the line runs redis-cli. Rules such as
+/// `>secret`, `&*` and `+config|get` look like shell operators.
 fn acl_rules_start(text: &str) -> Option<usize> {
     let mut previous = "";
     for word in text.split_whitespace().take_while(|word| !is_redis_cli(word)) {

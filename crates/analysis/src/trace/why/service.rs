@@ -14,7 +14,7 @@ use sim_scenario::condition::{ClusterInfoState, Condition};
 pub(super) const CLUSTER_OK: Subject = Subject::Condition(Condition::Cluster(ClusterInfoState::Ok));
 
 impl Explainer<'_> {
-    /// Explains the worst outage in the record, optionally of one slot or at one time.
+    /// Explains the worst outage of the service, ignoring WAIT. `slot` and `at` narrow the choice.
     pub(super) fn explain_worst_downtime(
         &self,
         slot: Option<Slot>,
